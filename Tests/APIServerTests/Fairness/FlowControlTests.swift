@@ -25,7 +25,7 @@ private final class Count: Sendable {
     private static let version = JSON.string("flowcontrol.apiserver.k8s.io/v1")
 
     private func addLevel(_ server: TestServer, _ name: String, for users: [String]) async throws -> (JSON, JSON) {
-        let queuing: JSON = ["queues": 16, "handSize": 4, "queueLengthLimit": 20]
+        let queuing: JSON = ["queues": 16, "handSize": 4, "queueLengthLimit": 3]
         let level: JSON = [
             "apiVersion": Self.version, "kind": "PriorityLevelConfiguration", "metadata": ["name": .string(name)],
             "spec": [
@@ -98,7 +98,7 @@ private final class Count: Sendable {
 
     /// Sends requests one after the other until it is told to stop; the answers by status.
     private func ask(
-        _ client: HTTPClient, _ port: Int, _ token: String, until isOver: @Sendable () -> Bool
+        _ client: HTTPClient, _ port: Int, _ token: String, refused: Count, until isOver: @Sendable () -> Bool
     ) async throws -> [Int: Int] {
         var answers: [Int: Int] = [:]
         while !isOver() {
@@ -106,6 +106,7 @@ private final class Count: Sendable {
                 url: "https://127.0.0.1:\(port)/api/v1/configmaps", headers: [("authorization", "Bearer \(token)")])
             let answer = try await client.send(request)
             answers[answer.status, default: 0] += 1
+            if answer.status == 429 { _ = refused.next() }
             // As clients do, though sooner than they are told.
             if answer.header("retry-after") != nil { try await Task.sleep(for: .milliseconds(500)) }
         }
@@ -134,20 +135,24 @@ private final class Count: Sendable {
         let tls = try ClientTLS(trustRootsPEM: server.authority.certificatePEM)
         let client = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
-        let ended = Count()
+        let (ended, refused) = (Count(), Count())
         let port = server.port
         let (flood, calm) = try await withThrowingTaskGroup(of: [Int: Int].self) { group in
             for _ in 0..<100 {
-                group.addTask { try await ask(client, port, "flood-token") { ended.now > 0 } }
+                group.addTask { try await ask(client, port, "flood-token", refused: refused) { ended.now > 0 } }
             }
             let asked = Count()
-            let calm = try await ask(client, port, "calm-token") { asked.next() > 30 }
+            // The server may keep up with the flood for a while: 30 requests count from its first refusal on.
+            let deadline = ContinuousClock.now + .seconds(90)
+            let calm = try await ask(client, port, "calm-token", refused: refused) {
+                refused.now > 0 ? asked.next() > 30 : .now > deadline
+            }
             _ = ended.next()
             var flood: [Int: Int] = [:]
             for try await answers in group { flood.merge(answers) { $0 + $1 } }
             return (flood, calm)
         }
-        #expect(calm == [200: 30])
+        #expect(Array(calm.keys) == [200], "\(calm)")
         #expect((flood[429] ?? 0) > 0 && (flood[200] ?? 0) > 0, "\(flood)")
         let metrics = try server.curl("GET", "/metrics").body
         #expect(metrics.contains("reason=\"queue-full\"}"))
