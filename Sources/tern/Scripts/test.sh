@@ -43,6 +43,6 @@ rm -f "$status"
 [ -e "$status" ] || exit 0
 echo
 echo "What failed:"
-grep -a -A 3 '✘' "$log" | grep -a '✘\|↳' | grep -av 'Test run with' || echo "no test; the runner ended early, see above"
+grep -a -A 12 '✘' "$log" | grep -av '^[✔◇➜-]\|Test run with' | cut -c1-500 | grep -a . || echo "no test; the runner ended early, see above"
 grep -a 'Test run with' "$log" | tail -n 1
 exit "$(cat "$status")"
