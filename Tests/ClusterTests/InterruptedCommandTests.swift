@@ -66,6 +66,24 @@ struct InterruptedCommandTests {
         try cluster.remove()
     }
 
+    @Test func `the development cluster comes up with a network that was left half made`() throws {
+        let cluster = try TestCluster()
+        do {
+            let hash = cluster.hash
+            // A namespace's file without its mount; a bridge and a host's link without addresses.
+            try cluster.shell(
+                """
+                touch /run/netns/tern-\(hash)-m1 && ip netns add tern-\(hash)-sw && ip netns add tern-\(hash)-w1 &&
+                ip -n tern-\(hash)-sw link add br0 type bridge forward_delay 0 &&
+                ip -n tern-\(hash)-sw link add w1 type veth peer name eth0 netns tern-\(hash)-w1
+                """)
+            try cluster.up()
+            #expect(try cluster.shell("ip -n tern-\(hash)-w1 address show eth0").contains("10.89.0.21/"))
+            #expect(try cluster.kubectl("get", "nodes", "--no-headers").split(separator: "\n").count == 2)
+        } catch { Issue.record("\(error)") }
+        try cluster.remove()
+    }
+
     private func restore(_ cluster: InstalledCluster) throws {
         _ = cluster.run("kubectl create namespace shop")
         let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")

@@ -24,11 +24,12 @@ struct Gateway {
     func ensureRunning() throws -> Int {
         if let port = runningPort { return port }
         let port = try freePort()
-        let pid = try Subprocess.launch(
-            ["sh", "-c", Self.keepScript, binary, layout.clone, "\(port)"], log: layout.log(Self.name))
-        let process = OwnedProcess(pidFile: layout.pidFile(Self.name))
-        try process.record(pid)
         try Files.write("\(port)\n", to: layout.portFile)
+        let pidFile = layout.pidFile(Self.name)
+        let pid = try Subprocess.launch(
+            ["sh", "-c", Self.keepScript, binary, layout.clone, "\(port)", pidFile], log: layout.log(Self.name))
+        let process = OwnedProcess(pidFile: pidFile)
+        try process.record(pid)
         let deadline = monotonicMilliseconds() + 10_000
         while !accepts(port) {
             guard process.pid != nil, monotonicMilliseconds() < deadline else {
@@ -39,8 +40,14 @@ struct Gateway {
         return port
     }
 
-    /// Starts the process again when it has ended. It cannot outlive this shell, whatever ends that.
+    /// Starts the process again when it has ended. It cannot outlive this shell, whatever ends that. The shell
+    /// begins only when the file `$3` names it: if its starter is ended before, no command could find and stop it.
     private static let keepScript = """
+        tries=0
+        until [ "$(head -n 1 "$3" 2>/dev/null)" = $$ ]; do
+          [ $((tries += 1)) -le 500 ] || exit 1
+          sleep 0.01
+        done
         child=; stopping=
         trap 'stopping=1; [ -n "$child" ] && kill -TERM $child' TERM
         while [ -z "$stopping" ]; do

@@ -1,5 +1,7 @@
 // The network of the development cluster: a bridge in a namespace of its own, and a veth from it to each host's
-// namespace. Nothing is made in the root namespace. Every step may be repeated: what exists is kept.
+// namespace. Nothing is made in the root namespace. Every step may be repeated, also after it was broken off: what
+// exists is kept, and no step concludes from an earlier one's result that it was done.
+import Glibc
 import Worker
 
 struct Switch {
@@ -10,8 +12,8 @@ struct Switch {
         let name = layout.switchNamespace
         if !linkExists("br0", in: name) {
             try ip(name, ["link", "add", "br0", "type", "bridge", "forward_delay", "0"])
-            try address(layout.gatewayAddresses, "br0", in: name)
         }
+        try address(layout.gatewayAddresses, "br0", in: name)
         try ip(name, ["link", "set", "br0", "up"])
         for host in layout.hosts { try plug(host) }
     }
@@ -35,8 +37,8 @@ struct Switch {
             try ip(
                 layout.switchNamespace,
                 ["link", "add", host.name, "type", "veth", "peer", "name", "eth0", "netns", namespace])
-            try address(host.addresses, "eth0", in: namespace)
         }
+        try address(host.addresses, "eth0", in: namespace)
         try ip(layout.switchNamespace, ["link", "set", host.name, "master", "br0", "up"])
         try ip(namespace, ["link", "set", "eth0", "up"])
         for gateway in layout.gatewayAddresses {
@@ -51,7 +53,7 @@ struct Switch {
             let prefix = ClusterAddresses.prefix(of: address)
             try ip(
                 namespace,
-                ["addr", "add", "\(address)/\(prefix)", "dev", link] + (address.contains(":") ? ["nodad"] : []))
+                ["addr", "replace", "\(address)/\(prefix)", "dev", link] + (address.contains(":") ? ["nodad"] : []))
         }
     }
 
@@ -63,7 +65,11 @@ struct Switch {
     }
 
     private func addNamespace(_ name: String) throws {
-        if !Files.exists(layout.namespacePath(name)) { try Subprocess.run(["ip", "netns", "add", name]) }
+        let path = layout.namespacePath(name)
+        // `ip` makes the file, then mounts the namespace on it: a file alone is left from a call that was broken off.
+        // The kernel refuses to remove one that has its mount.
+        unlink(path)
+        if !Files.exists(path) { try Subprocess.run(["ip", "netns", "add", name]) }
         try ip(name, ["link", "set", "lo", "up"])
     }
 
