@@ -1,6 +1,18 @@
 // Linearizable reads without the log (ReadIndex, Raft thesis §6.4). A read index is the commit index when the read was
 // taken; it is good once a quorum answered a round that began afterwards. Only a leader that has committed in its own
 // term knows the commit index. Nothing here depends on clocks, unlike the optional reads by lease (`RaftCore+Lease`).
+//
+// A follower's request is such an answer itself: it was sent after its reads began, in the leader's term. Where the
+// follower and the leader are a quorum, as with three voters, the leader answers it without a round.
+
+/// The context of a request for a read index: a number, and in the highest bit whether the sender vouches for its term.
+/// A peer that may have lost votes does not. Leaders of earlier releases send the context back as it is.
+enum ReadContext {
+    private static let vouching: UInt64 = 1 << 63
+    static func make(_ number: UInt64, vouches: Bool) -> UInt64 { vouches ? number | vouching : number }
+    static func number(_ context: UInt64) -> UInt64 { context & ~vouching }
+    static func vouches(_ context: UInt64) -> Bool { context & vouching != 0 }
+}
 
 extension RaftCore {
     /// Asks for a read index; the answer comes in `Ready.reads`. While messages are lost and leadership does not
@@ -19,9 +31,18 @@ extension RaftCore {
     mutating func beginRead(_ origin: LeaderReads.Origin) {
         guard leading.reads.count < settings.readsMax else { return }
         guard commitIndex >= leading.termStart else { return leading.reads.early.append(origin) }
+        if confirmsItself(origin) { return answer(origin, index: commitIndex) }
         let round = leading.reads.round + 1
         leading.reads.pending.append(.init(origin: origin, index: commitIndex, round: round))
         leading.reads.wantsRound = true
+    }
+
+    /// With leases all reads take the same way, so that their figures count them.
+    private func confirmsItself(_ origin: LeaderReads.Origin) -> Bool {
+        guard case .peer(let sender, let context) = origin, ReadContext.vouches(context), !settings.leaseReads else {
+            return false
+        }
+        return configuration.outcome { $0 == id || $0 == sender } == .won
     }
 
     /// The leader has committed in its term: reads that waited for this get their index.
@@ -75,11 +96,12 @@ extension RaftCore {
         forwarded.waiting = []
         forwarded.asksAgain = false
         forwarded.silentTicks = 0
-        send(to: leader, .readIndex(context: context))
+        send(to: leader, .readIndex(context: ReadContext.make(context, vouches: !isAmnesiac)))
     }
 
     /// The leader took the index after this request, and so after all earlier ones: the answer serves them all.
-    mutating func finishForwarded(context: UInt64, index: LogIndex) {
+    mutating func finishForwarded(context given: UInt64, index: LogIndex) {
+        let context = ReadContext.number(given)
         guard context < forwarded.nextContext else { return }
         let answered = forwarded.sent.prefix { $0.context <= context }
         forwarded.sent.removeFirst(answered.count)
