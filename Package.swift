@@ -234,7 +234,7 @@ let package = Package(
             "NetTests",
             [
                 "TestSupport", "NetHTTP", "NetGRPC", "NetDNS", "NetBalancer", "NetPKI", "NetPlaces", "Protobuf", nio,
-                posix, http1, ssl, logging
+                embedded, posix, http1, ssl, logging
             ]),
         tests(
             "APIServerTests",

@@ -53,6 +53,7 @@ enum ServerPipeline {
         connection.onExpiry = { [weak handler] in handler?.sendAway() }
         let shared = NIOLoopBound((handler, connection), eventLoop: channel.eventLoop)
         let pipeline = channel.pipeline.syncOperations
+        try pipeline.addHandler(WriteGatherer())
         _ = try pipeline.configureHTTP2Pipeline(
             mode: .server, connectionConfiguration: http2, streamConfiguration: stream
         ) { stream in
