@@ -111,28 +111,33 @@ package struct EventCounter: Sendable {
     }
 }
 
-/// Writes events in the background, in order, through the client that is given with each.
+/// Writes events in the background, through the client that is given with each; those about one object in order.
 package final class EventRecorder: Sendable {
+    private typealias Lane = AsyncStream<(EventCounter.Write, any ObjectClient)>
+
+    /// Writes under way at once. One alone falls behind a scheduler, whose bindings share the commits of the store.
+    private static let laneCount = 8
+    /// Events that wait in one lane; the oldest one is dropped for a further one.
     package static let backlogMax = 1000
     private let component: String
     private let host: String
     private let now: @Sendable () -> Int64
     private let counter = Mutex(EventCounter())
-    private let writes: AsyncStream<(EventCounter.Write, any ObjectClient)>.Continuation
-    private let writer: Task<Void, Never>
+    private let lanes: [Lane.Continuation]
 
     /// `component` is what `kubectl describe` shows under From; `now` gives milliseconds since 1970.
     package init(component: String, host: String = "", now: @escaping @Sendable () -> Int64) {
         self.component = component
         self.host = host
         self.now = now
-        let (stream, continuation) = AsyncStream.makeStream(
-            of: (EventCounter.Write, any ObjectClient).self, bufferingPolicy: .bufferingNewest(Self.backlogMax))
-        writes = continuation
-        writer = Task { for await (write, client) in stream { await Self.perform(write, client) } }
+        lanes = (0..<Self.laneCount).map { _ in
+            let (stream, continuation) = Lane.makeStream(bufferingPolicy: .bufferingNewest(Self.backlogMax))
+            Task { for await (write, client) in stream { await Self.perform(write, client) } }
+            return continuation
+        }
     }
 
-    deinit { writes.finish() }
+    deinit { for lane in lanes { lane.finish() } }
 
     package func record(
         _ about: ObjectReference, warning: Bool = false, reason: String, message: String, component: String? = nil,
@@ -143,7 +148,7 @@ package final class EventRecorder: Sendable {
                 about, warning: warning, reason: reason, message: message, component: component ?? self.component,
                 host: host, now: now())
         }
-        writes.yield((write, client))
+        lanes[Int(FNV.hash(about.name.utf8) % UInt64(Self.laneCount))].yield((write, client))
     }
 
     private static func perform(_ write: EventCounter.Write, _ client: any ObjectClient) async {
