@@ -4,8 +4,9 @@
 
 import API
 
-/// An object's metadata as the garbage collector keeps it.
-package struct OwnedObject: Sendable, Hashable {
+/// An object's metadata as the garbage collector keeps it. A class, so that the graph and the informers, which both have
+/// every object of the cluster, share one copy.
+package final class OwnedObject: Sendable {
     package struct Reference: Sendable, Hashable {
         package var apiVersion: String
         package var kind: String
@@ -14,13 +15,13 @@ package struct OwnedObject: Sendable, Hashable {
         package var blocks: Bool
     }
 
-    package var resource: GroupVersionResource
-    package var target: Target
-    package var owners: [Reference]
-    package var isBeingDeleted: Bool
-    var isForeground: Bool
-    package var orphans: Bool
-    package var resourceVersion: String
+    package let resource: GroupVersionResource
+    package let target: Target
+    package let owners: [Reference]
+    package let isBeingDeleted: Bool
+    let isForeground: Bool
+    package let orphans: Bool
+    package let resourceVersion: String
 
     package init(_ resource: GroupVersionResource, _ tree: JSON) {
         self.resource = resource
