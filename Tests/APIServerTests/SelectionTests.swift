@@ -1,6 +1,7 @@
 // Lists and watches by label and by node: the same objects as when every object is read and judged.
 import API
 import APIServer
+import TestSupport
 import Testing
 
 @Suite(.serialized) struct SelectionTests {
@@ -53,6 +54,53 @@ import Testing
             #expect(try await server.client.list(.pods, namespace: nil, options).items.map(\.name) == wanted, "\(node)")
             #expect(wanted.isEmpty == (node == "w"))
         }
+        await server.stop()
+    }
+
+    @Test func `lists by label, node and involved object follow the changes between them`() async throws {
+        let server = try await TestServer()
+        try await fill(server, 0..<40)
+        func names(_ resource: GroupVersionResource, labels: String = "", fields: String = "") async throws -> [String]
+        {
+            let options = ListOptions(labelSelector: labels, fieldSelector: fields)
+            return try await server.client.list(resource, namespace: nil, options).items.map(\.name)
+        }
+        #expect(try await names(.pods, labels: "late=yes").isEmpty)
+        #expect(try await names(.pods, fields: "spec.nodeName=w9").isEmpty)
+        let mark: JSON = ["metadata": ["labels": ["late": "yes"]]]
+        _ = try await server.client.patch(.pods, namespace: "default", name: "p5", subresource: nil, type: .merge, mark)
+        let binding: JSON = [
+            "apiVersion": "v1", "kind": "Binding", "metadata": ["name": "p5"], "target": ["kind": "Node", "name": "w9"]
+        ]
+        _ = try await server.client.create(.pods, namespace: "default", name: "p5", subresource: "binding", binding)
+        #expect(try await names(.pods, labels: "late=yes", fields: "spec.nodeName=w9") == ["p5"])
+        #expect(try await names(.pods, fields: "spec.nodeName=w9,spec.nodeName=w1").isEmpty)
+        #expect(try await names(.pods, fields: "spec.nodeName=w9,status.phase=Running").isEmpty)
+        for name in ["p5", "p6"] {
+            let event: JSON = [
+                "apiVersion": "v1", "kind": "Event", "metadata": ["name": .string("about-\(name)")],
+                "involvedObject": ["kind": "Pod", "namespace": "default", "name": .string(name), "uid": .string(name)]
+            ]
+            _ = try await server.client.create(.events, namespace: "default", event)
+        }
+        #expect(try await names(.events, fields: "involvedObject.name=p5,involvedObject.uid=p5") == ["about-p5"])
+        let newer = GroupVersionResource("events.k8s.io", "v1", "events")
+        #expect(try await names(newer, fields: "regarding.name=p6,regarding.uid=p6") == ["about-p6"])
+        await server.stop()
+    }
+
+    @Test func `a burst of 3,000 events about different objects is written whole`() async throws {
+        let server = try await TestServer()
+        let recorder = EventRecorder(component: "test") { 0 }
+        for number in 0..<3000 {
+            let about = ObjectReference(
+                apiVersion: "v1", kind: "Pod", namespace: "default", name: "p\(number)", uid: "", resourceVersion: "")
+            recorder.record(about, reason: "Scheduled", message: "m", through: server.client)
+        }
+        try await eventually("all events are written") {
+            try server.json("GET", "/api/v1/events?limit=1").body["metadata", "remainingItemCount"] == 2999
+        }
+        withExtendedLifetime(recorder) {}
         await server.stop()
     }
 

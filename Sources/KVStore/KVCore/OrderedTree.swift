@@ -3,6 +3,7 @@
 // that more than one tree can reach is never changed: every mutation first asks whether the node is uniquely
 // referenced.
 import Glibc
+import Synchronization
 
 /// A node: a leaf holds records, an inner node holds children and the smallest key of each child but the first.
 /// Unchecked because it is mutable only while exactly one tree, on one thread, can reach it.
@@ -12,6 +13,8 @@ final class TreeNode: @unchecked Sendable {
     var children: [TreeNode]
     /// Records below.
     var count: Int
+    /// Of a leaf's records, made by the first search after a change of the leaf; else empty.
+    let signatures = Mutex<[Signature]>([])
 
     init(records: [KeyValue]) {
         self.records = records
@@ -195,6 +198,7 @@ extension OrderedTree {
     private static func putLeaf(
         _ node: TreeNode, _ record: inout KeyValue, _ complete: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {
+        node.signatures.withLock { $0 = [] }
         let i = lowerBound(node.records, record.key)
         if i < node.records.count, node.records[i].key == record.key {
             let previous = node.records[i]
@@ -232,7 +236,10 @@ extension OrderedTree {
     private static func remove(_ node: inout TreeNode, _ key: Key) -> KeyValue {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
         node.count -= 1
-        if node.isLeaf { return node.records.remove(at: lowerBound(node.records, key)) }
+        if node.isLeaf {
+            node.signatures.withLock { $0 = [] }
+            return node.records.remove(at: lowerBound(node.records, key))
+        }
         let index = childIndex(node.separators, key)
         let previous = remove(&node.children[index], key)
         if node.children[index].width < widthMin { mergeChild(node, index) }

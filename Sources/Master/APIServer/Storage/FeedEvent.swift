@@ -19,6 +19,8 @@ final class FeedObject {
     let name: String
     private var cachedLabels: [String: String]?
     private var cachedTree: JSON?
+    /// Of a pod; "" when it has none.
+    private(set) lazy var nodeName = stored.nodeName
 
     init(stored: StoredObject, namespace: String, name: String) {
         self.stored = stored
@@ -52,9 +54,10 @@ final class FeedEvent {
     let revision: Revision
     let current: FeedObject?
     let previous: FeedObject?
-    private var encoded: [EncodingKey: ByteBuffer] = [:]
+    /// There are few forms: a search costs less than a hash.
+    private var encoded: [(key: EncodingKey, bytes: ByteBuffer)] = []
 
-    struct EncodingKey: Hashable {
+    struct EncodingKey: Equatable {
         var type: WatchEventType
         var apiVersion: String
         var representation: Representation
@@ -73,15 +76,15 @@ final class FeedEvent {
 
     /// The bytes of this event, made by `make` the first time.
     func bytes(_ key: EncodingKey, _ make: () -> ByteBuffer) -> ByteBuffer {
-        if let found = encoded[key] { return found }
+        if let found = encoded.first(where: { $0.key == key }) { return found.bytes }
         let made = make()
-        encoded[key] = made
+        encoded.append((key, made))
         return made
     }
 
     /// Called when all watchers have the event: only the stored bytes are kept, for later watchers.
     func settle() {
-        encoded = [:]
+        encoded = []
         current?.settle()
         previous?.settle()
     }

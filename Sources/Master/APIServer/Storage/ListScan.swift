@@ -56,7 +56,7 @@ struct ListScan {
         var cutKey: Key?
         var lastKey: Key?
         var unreadable: KeyValue?
-        view.forEach(range) { kv in
+        view.forEach(range, containing: filter.signature, sign: StoredTerms.signature) { kv in
             if (limit > 0 && result.objects.count == limit) || (bytesMax > 0 && result.storedBytes >= bytesMax) {
                 cutKey = lastKey
                 return false

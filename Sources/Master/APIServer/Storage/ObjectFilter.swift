@@ -1,19 +1,24 @@
 // Selects the objects of a list or watch by label, by field and by name. Parses only the parts of an object that the
 // selectors need.
 import API
+import KVCore
 
 struct ObjectFilter: Sendable {
     var labels: LabelSelector
     var fields: FieldSelector
-    /// Field requirements beyond name and namespace need the whole tree.
     private var name: String?
     private var namespace: String?
+    /// The only node whose pods can match.
+    private(set) var onlyNode: String?
+    /// Field requirements beyond these three need the whole tree.
     private var needsTree: Bool
     private let resource: ResourceSchema
     /// Each is looked for in all bytes of an object: a selector with thousands of requirements must not cost so much.
     private static let marksMax = 4
     /// Texts that stand in the bytes of every object that matches.
     private var marks: [StoredMark]
+    /// Terms of every object that matches.
+    private(set) var signature = Signature.empty
 
     /// `name` is that of a watch on one object's path.
     init(labels: String, fields: String, name: String?, _ schema: ResourceSchema) throws(StatusError) {
@@ -22,13 +27,14 @@ struct ObjectFilter: Sendable {
         resource = schema
         self.name = name ?? self.fields.required("metadata.name")
         namespace = self.fields.required("metadata.namespace")
-        needsTree = self.fields.requirements.contains {
-            !$0.isEqual || ($0.field != "metadata.name" && $0.field != "metadata.namespace")
-        }
         let isPod = schema.resource == .pods
         onlyNode = isPod ? self.fields.required("spec.nodeName").flatMap { $0.isEmpty ? nil : $0 } : nil
-        let ofFields = schema.custom == nil ? self.fields.requirements.compactMap { StoredMark($0) } : []
+        let known = ["metadata.name": self.name, "metadata.namespace": namespace, "spec.nodeName": onlyNode]
+        needsTree = self.fields.requirements.contains { !$0.isEqual || known[$0.field] != $0.value }
+        let builtIn = schema.custom == nil ? self.fields.requirements : []
+        let ofFields = builtIn.compactMap { StoredMark($0, of: schema.resource) }
         marks = Array((ofFields + self.labels.requirements.compactMap { StoredMark($0) }).prefix(Self.marksMax))
+        for mark in marks { mark.add(to: &signature) }
     }
 
     /// False only when the object with these stored bytes cannot match.
@@ -39,22 +45,23 @@ struct ObjectFilter: Sendable {
         var filter = self
         filter.labels = .everything
         filter.needsTree = false
+        filter.onlyNode = nil
         filter.marks = []
+        filter.signature = .empty
         return filter
     }
 
     /// Whether labels or other content of an object decide.
-    var judgesContent: Bool { !labels.isEverything || needsTree }
+    var judgesContent: Bool { !labels.isEverything || needsTree || onlyNode != nil }
 
     var isEverything: Bool { labels.isEverything && fields.isEverything && name == nil }
     /// The only name that can match.
     var onlyName: String? { name }
-    /// The only node whose pods can match.
-    let onlyNode: String?
 
     func matches(_ object: FeedObject) -> Bool {
         if let name, name != object.name { return false }
         if let namespace, namespace != object.namespace { return false }
+        if let onlyNode, onlyNode != object.nodeName { return false }
         if !labels.isEverything && !labels.matches(object.labels) { return false }
         return !needsTree || fields.matches(object.tree(resource))
     }

@@ -1,6 +1,7 @@
 // A quick look at stored bytes before anything in them is parsed. What a selector demands stands in the text of each
 // object that matches, as the object was written: an object without it is passed over. The others are read and judged.
 import API
+import KVCore
 import Objects
 
 /// A piece of text that every matching object has.
@@ -10,12 +11,15 @@ struct StoredMark: Sendable {
     private let text: [UInt8]
     /// For each byte under the end of the text: how far the text may go on before they can fit (Horspool's search).
     private let steps: [UInt16]
+    /// The text is one of the objects' `StoredTerms`.
+    private let isTerm: Bool
 
-    private init?(_ text: String, made parts: [String]) {
+    private init?(_ text: String, made parts: [String], isTerm: Bool = false) {
         guard text.utf8.count <= Self.bytesMax, parts.allSatisfy({ $0.utf8.allSatisfy(Self.isWrittenAsItIs) }) else {
             return nil
         }
         self.text = Array(text.utf8)
+        self.isTerm = isTerm
         var steps = [UInt16](repeating: UInt16(self.text.count), count: 256)
         for (place, byte) in self.text.dropLast().enumerated() {
             steps[Int(byte)] = UInt16(self.text.count - 1 - place)
@@ -29,7 +33,7 @@ struct StoredMark: Sendable {
         switch requirement.op {
         case .equals, .doubleEquals, .in:
             guard requirement.values.count == 1 else { fallthrough }
-            self.init("\"\(key)\":\"\(requirement.values[0])\"", made: [key, requirement.values[0]])
+            self.init("\"\(key)\":\"\(requirement.values[0])\"", made: [key, requirement.values[0]], isTerm: true)
         case .exists, .greater, .less: self.init("\"\(key)\":", made: [key])
         case .notEquals, .notIn, .notExists: return nil
         }
@@ -41,12 +45,19 @@ struct StoredMark: Sendable {
     ]
 
     /// Of a field that must have this value.
-    init?(_ requirement: FieldSelector.Requirement) {
+    init?(_ requirement: FieldSelector.Requirement, of resource: GroupVersionResource) {
         guard requirement.isEqual, !requirement.value.isEmpty, Self.textFields.contains(requirement.field) else {
             return nil
         }
-        self.init("\"\(requirement.value)\"", made: [requirement.value])
+        let value = requirement.value
+        if let name = StoredTerms.member(of: requirement.field, in: resource) {
+            self.init("\"\(name)\":\"\(value)\"", made: [value], isTerm: true)
+        } else {
+            self.init("\"\(value)\"", made: [value])
+        }
     }
+
+    func add(to signature: inout Signature) { if isTerm { signature.insert(text) } }
 
     /// JSON may have an escape for any other character.
     private static func isWrittenAsItIs(_ byte: UInt8) -> Bool {

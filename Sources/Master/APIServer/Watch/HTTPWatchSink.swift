@@ -16,6 +16,8 @@ final class HTTPWatchSink: WatchSink {
     private let onEvent: @Sendable () -> Void
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
+    /// The form of this watch's events.
+    private let form: FeedEvent.EncodingKey
     private let sentColumns = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
@@ -28,6 +30,9 @@ final class HTTPWatchSink: WatchSink {
         self.backlogBytesMax = backlogBytesMax
         backlog = BacklogShare(exchange.answers, exchange.attributes.user)
         isProtobuf = WatchFrame.isUsed(exchange.representation, resource, exchange.schema)
+        form = FeedEvent.EncodingKey(
+            type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
+            rows: exchange.rows, includesColumns: false)
         self.onEvent = onEvent
         self.onEnd = onEnd
     }
@@ -68,10 +73,8 @@ final class HTTPWatchSink: WatchSink {
             return false
         }
         let columns = takesColumns()
-        let key = FeedEvent.EncodingKey(
-            type: type, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
-            rows: exchange.rows,
-            includesColumns: columns)
+        var key = form
+        (key.type, key.includesColumns) = (type, columns)
         exchange.response.write(
             event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) })
         onEvent()

@@ -1,41 +1,52 @@
-// The watchers of one resource. Those who ask for the pods of one node, as every kubelet does, are found by its name:
-// a change of a pod costs nothing for the others, however many nodes there are.
+// The watchers of one resource. Each kubelet watches the pods of one node, and objects of one name such as its Node.
+// These watchers are found by that node or name: a change costs nothing for the others, however many nodes there are.
 import API
 
 struct WatcherTable {
+    /// The changes that a watcher may want.
+    private enum Interest: Hashable {
+        case anything
+        case node(String)
+        case name(String)
+
+        init(_ filter: ObjectFilter) {
+            self = filter.onlyNode.map { .node($0) } ?? filter.onlyName.map { .name($0) } ?? .anything
+        }
+    }
+
     private(set) var all: [WatcherID: Watcher] = [:]
-    private var byNode: [String: [WatcherID: Watcher]] = [:]
-    private var anywhere: [WatcherID: Watcher] = [:]
+    private var byInterest: [Interest: [WatcherID: Watcher]] = [:]
+    private var nodeWatcherCount = 0
 
     mutating func add(_ id: WatcherID, _ watcher: Watcher) {
+        let filter = watcher.subscription.filter
         all[id] = watcher
-        if let node = watcher.subscription.filter.onlyNode {
-            byNode[node, default: [:]][id] = watcher
-        } else {
-            anywhere[id] = watcher
-        }
+        byInterest[Interest(filter), default: [:]][id] = watcher
+        if filter.onlyNode != nil { nodeWatcherCount += 1 }
     }
 
     @discardableResult
     mutating func remove(_ id: WatcherID) -> Watcher? {
         guard let watcher = all.removeValue(forKey: id) else { return nil }
-        anywhere[id] = nil
-        if let node = watcher.subscription.filter.onlyNode {
-            byNode[node]?[id] = nil
-            if byNode[node]?.isEmpty == true { byNode[node] = nil }
-        }
+        let interest = Interest(watcher.subscription.filter)
+        byInterest[interest]?[id] = nil
+        if byInterest[interest]?.isEmpty == true { byInterest[interest] = nil }
+        if case .node = interest { nodeWatcherCount -= 1 }
         return watcher
     }
 
-    /// Hands a change to each watcher that may want it; returns those who take no more.
+    /// Hands a change to each watcher that may want it; returns those that take no more.
     func publish(_ change: FeedEvent) -> [WatcherID] {
+        guard let object = change.current ?? change.previous else { return [] }
         var gone: [WatcherID] = []
-        for (id, watcher) in anywhere where !watcher.take(change) { gone.append(id) }
-        guard let resource = byNode.first?.value.first?.value.subscription.resource else { return gone }
-        let nodes = Set([change.previous, change.current].compactMap { $0?.tree(resource)["spec", "nodeName"]?.string })
-        for node in nodes {
-            for (id, watcher) in byNode[node] ?? [:] where !watcher.take(change) { gone.append(id) }
+        func hand(to interest: Interest) {
+            for (id, watcher) in byInterest[interest] ?? [:] where !watcher.take(change) { gone.append(id) }
         }
+        hand(to: .anything)
+        hand(to: .name(object.name))
+        guard nodeWatcherCount > 0 else { return gone }
+        hand(to: .node(object.nodeName))
+        if let before = change.previous?.nodeName, before != object.nodeName { hand(to: .node(before)) }
         return gone
     }
 }

@@ -1,21 +1,51 @@
-// Single members of a stored object, found without parsing the rest: the text of `spec`, one annotation. Stored JSON is
-// written by `encode` alone, so that it has no spaces between tokens. Damaged text gives nil, never a trap.
+// Single members of a stored object, found without parsing the rest: the text of `spec`, the labels, one annotation.
+// Stored JSON is written by `encode` alone, so that it has no spaces between tokens. Damaged text gives nil, never a trap.
 import API
 
 extension StoredObject {
     /// The text of a member beside metadata, e.g. of `spec`.
-    package func member(_ name: String) -> ArraySlice<UInt8>? {
-        let wanted = Array(name.utf8)
+    package func member(_ name: StaticString) -> ArraySlice<UInt8>? {
         let (bytes, start) = text
-        var at = start + metadataEnd
-        while at + 1 < bytes.count, bytes[at] == UInt8(ascii: ","), bytes[at + 1] == UInt8(ascii: "\"") {
-            let keyEnd = Self.end(ofValueAt: at + 1, in: bytes)
-            guard keyEnd < bytes.count, bytes[keyEnd] == UInt8(ascii: ":") else { return nil }
-            let valueEnd = Self.end(ofValueAt: keyEnd + 1, in: bytes)
-            if bytes[(at + 2)..<(keyEnd - 1)].elementsEqual(wanted) { return bytes[(keyEnd + 1)..<valueEnd] }
-            at = valueEnd
+        return Self.value(of: name, after: start + metadataEnd, in: bytes).map { Self.text(ofValueAt: $0, in: bytes) }
+    }
+
+    /// The labels, read from the metadata alone.
+    package var labels: [String: String] {
+        let (bytes, start) = text
+        let place = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes)
+        return place.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.stringMap ?? [:]
+    }
+
+    /// `spec.nodeName`; "" when there is none.
+    package var nodeName: String {
+        let (bytes, start) = text
+        let place = Self.value(of: "spec", after: start + metadataEnd, in: bytes)
+            .flatMap { Self.value(of: "nodeName", after: $0, in: bytes) }
+        return place.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.string ?? ""
+    }
+
+    private static func text(ofValueAt start: Int, in bytes: [UInt8]) -> ArraySlice<UInt8> {
+        bytes[start..<end(ofValueAt: start, in: bytes)]
+    }
+
+    /// Where the value of a member begins. `start`: the object's opening brace, or a comma between its members.
+    static func value(of name: StaticString, after start: Int, in bytes: [UInt8]) -> Int? {
+        let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+        var at = start
+        while let value = nextValue(after: at, in: bytes) {
+            if value - at == wanted.count + 4, bytes[(at + 2)..<(value - 2)].elementsEqual(wanted) { return value }
+            at = end(ofValueAt: value, in: bytes)
         }
         return nil
+    }
+
+    /// Where the value of the member begins that follows a brace or a comma; nil when none follows.
+    static func nextValue(after at: Int, in bytes: [UInt8]) -> Int? {
+        guard at + 1 < bytes.count, bytes[at] == UInt8(ascii: ",") || bytes[at] == UInt8(ascii: "{"),
+            bytes[at + 1] == UInt8(ascii: "\"")
+        else { return nil }
+        let keyEnd = end(ofValueAt: at + 1, in: bytes)
+        return keyEnd < bytes.count && bytes[keyEnd] == UInt8(ascii: ":") ? keyEnd + 1 : nil
     }
 
     /// Where the value that begins at a place ends; the end of the text when it does not.

@@ -101,14 +101,6 @@ package struct StoredObject: Sendable {
         return bytes[(start + Self.metadataStart)..<(start + metadataEnd)]
     }
 
-    /// The labels, read from the metadata alone.
-    package var labels: [String: String] {
-        let tree = metadataBytes.withUnsafeBytes { raw -> JSON? in
-            do { return try JSON.parse(raw) } catch { return nil }
-        }
-        return tree?["labels"]?.stringMap ?? [:]
-    }
-
     /// The whole object as a tree, with kind, apiVersion and resourceVersion.
     package func tree(_ kind: GroupVersionKind) -> JSON? {
         var buffer = ByteBuffer()

@@ -5,13 +5,15 @@ import NIOCore
 package enum Wire {
     /// Nil for anything that is no JSON.
     package static func parse(_ buffer: ByteBuffer) -> JSON? {
-        do { return try JSON.parse(Array(buffer.readableBytesView)) } catch { return nil }
+        buffer.withUnsafeReadableBytes { parse(raw: $0) }
     }
 
     package static func parse(_ bytes: ArraySlice<UInt8>) -> JSON? {
-        bytes.withUnsafeBytes { raw -> JSON? in
-            do { return try JSON.parse(raw) } catch { return nil }
-        }
+        bytes.withUnsafeBytes { parse(raw: $0) }
+    }
+
+    private static func parse(raw: UnsafeRawBufferPointer) -> JSON? {
+        do { return try JSON.parse(raw) } catch { return nil }
     }
 
     package static func append(_ member: JSONObject.Member, to out: inout [UInt8]) {

@@ -1,0 +1,55 @@
+// The terms by which lists find objects without reading the others (`Signature`): each label, the node of a pod, and
+// the name and uid of the object that an Event is about. A term is the member's text as it is stored: `"app":"web"`.
+// Pure.
+import API
+import KVCore
+
+package enum StoredTerms {
+    private static let pods = Array(StoreKey.prefix(.pods).utf8)
+    private static let events = Array(StoreKey.prefix(.events).utf8)
+
+    /// The name of the stored member that a field of a selector means, if objects have it as a term.
+    package static func member(of field: String, in resource: GroupVersionResource) -> String? {
+        switch (resource.stored.group, resource.resource, field) {
+        case ("", "pods", "spec.nodeName"): "nodeName"
+        case ("", "events", "involvedObject.name"), ("", "events", "regarding.name"): "name"
+        case ("", "events", "involvedObject.uid"), ("", "events", "regarding.uid"): "uid"
+        default: nil
+        }
+    }
+
+    /// The terms of a record. Encrypted and compressed values may have any.
+    package static func signature(_ record: KeyValue) -> Signature {
+        guard StoredObject.isPlainText(record.value), let object = StoredObject(record.value, revision: .zero) else {
+            return .everything
+        }
+        var signature = Signature.empty
+        object.addLabels(to: &signature)
+        if record.key.bytes.starts(with: pods) { object.add("nodeName", of: "spec", to: &signature) }
+        if record.key.bytes.starts(with: events) {
+            object.add("name", of: "involvedObject", to: &signature)
+            object.add("uid", of: "involvedObject", to: &signature)
+        }
+        return signature
+    }
+}
+
+/// For values that are not compressed.
+extension StoredObject {
+    fileprivate func addLabels(to signature: inout Signature) {
+        guard var at = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes) else { return }
+        while let value = Self.nextValue(after: at, in: bytes) {
+            let end = Self.end(ofValueAt: value, in: bytes)
+            signature.insert(bytes[(at + 1)..<end])
+            at = end
+        }
+    }
+
+    fileprivate func add(_ name: StaticString, of owner: StaticString, to signature: inout Signature) {
+        guard let object = Self.value(of: owner, after: start + metadataEnd, in: bytes),
+            let value = Self.value(of: name, after: object, in: bytes)
+        else { return }
+        // Two quotes and a colon stand around the name.
+        signature.insert(bytes[(value - name.utf8CodeUnitCount - 3)..<Self.end(ofValueAt: value, in: bytes)])
+    }
+}
