@@ -173,6 +173,8 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
+    private static var processorCount: Int { sysconf(Int32(_SC_NPROCESSORS_ONLN)) }
+
     func run() async throws {
         Signals.block(endsEarly: true)
         ServiceNotice.prepare()
@@ -225,7 +227,8 @@ struct MasterCommand: AsyncParsableCommand {
         }
         let logger = try log.logger("tern.master", book: configuration.log)
         try warn(logger)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
+        // Half of the processors serve connections: the store and the plans of writes have threads of their own.
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: min(max(2, Self.processorCount / 2), 16))
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
             ServiceNotice.ready("waits for the other masters")
         }

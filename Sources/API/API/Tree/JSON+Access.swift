@@ -50,7 +50,12 @@ extension JSON {
             for key in rest { here = here?[key] }
             return here
         }
-        set { setValue(newValue, at: [first, second] + rest) }
+        set {
+            // Most chains have two names, and need no arrays.
+            guard rest.isEmpty else { return setValue(newValue, at: [first, second] + rest) }
+            if case .none = newValue, case .none = self[first] { return }
+            modify(first) { $0[second] = newValue }
+        }
     }
 
     /// The element of an array: nil where this is no array or has no such index.

@@ -38,7 +38,9 @@ package struct JSONObject: Sendable {
     package var keys: [String] { members.map(\.key) }
 
     package func index(of key: String) -> Int? {
-        members.firstIndex { $0.key == key }
+        // Comparing two different strings is a call into the runtime; most keys differ in length.
+        let count = key.utf8.count
+        return members.firstIndex { $0.key.utf8.count == count && $0.key == key }
     }
 
     /// The value of `key`; assigning `nil` removes the member, assigning to an unknown key appends it.

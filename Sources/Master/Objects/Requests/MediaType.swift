@@ -97,9 +97,16 @@ package struct Representation: Sendable, Hashable {
         case noForm
     }
 
+    /// The headers of most clients, which all mean whole objects as JSON: they need not be parsed each time.
+    private static let jsonHeaders = [
+        "application/json, */*", "application/json", "application/vnd.kubernetes.protobuf, */*",
+        "application/vnd.kubernetes.protobuf,application/json", "*/*"
+    ]
+
     /// The first clause that can be served. Whole objects are protobuf only where no clause takes them as JSON.
     package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
+        if jsonHeaders.contains(accept) { return Representation() }
         var fallback: Representation?
         var sawMediaType = false
         for clause in MediaType.clauses(accept) {

@@ -123,7 +123,7 @@ package final class MetricFamily: Sendable {
     private func update(_ values: [String], _ change: (inout Series) -> Void) {
         guard values.count == labels.count else { return }
         series.withLock { series in
-            if series[values] == nil && series.count >= Self.seriesMax { return }
+            if series.count >= Self.seriesMax && series[values] == nil { return }
             change(&series[values, default: Series()])
         }
     }
