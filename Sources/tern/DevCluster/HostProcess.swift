@@ -201,16 +201,23 @@ struct HostProcess {
           done
         else mount -t cgroup2 cgroup2 /sys/fs/cgroup; fi
         mount -t tmpfs -o mode=755 tmpfs /run
-        for p in etc var/lib var/log; do
-          mkdir -p /run/overlay/$p/upper /run/overlay/$p/work
-          mount -t overlay -o lowerdir=/$p,upperdir=/run/overlay/$p/upper,workdir=/run/overlay/$p/work overlay /$p
+        # Changes to these folders stay on the host's disk; in its memory where an overlay cannot use that disk.
+        own() {
+          mkdir -p "$2/$1/upper" "$2/$1/work"
+          (cd "$2/$1" && mount -t overlay -o "lowerdir=/$1,upperdir=upper,workdir=work" overlay "/$1")
+        }
+        for p in etc var/lib var/log opt srv; do
+          # The cluster's own files and its program are the machine's.
+          case "$p $TERN_DATA $0" in opt*" /opt/"* | srv*" /srv/"*) continue;; esac
+          [ ! -d /$p ] || own $p "$TERN_DATA/root" || own $p /run/overlay
         done
         mkdir -p /var/lib/kubelet /var/log/pods /var/log/containers /etc/cni/net.d
         mount --bind "$TERN_DATA/kubelet" /var/lib/kubelet
         mount --bind "$TERN_DATA/pods" /var/log/pods
         mount --bind "$TERN_DATA/containers" /var/log/containers
         mount --bind "$TERN_DATA/cni" /etc/cni/net.d
-        # Programs that others install on a host stay there, and off the machine.
+        # Network plugins that others install on a host stay there, also where /opt is the machine's.
+        [ ! -d "$TERN_DATA/root/opt" ] || mkdir -p /opt/cni
         if [ -d /opt ] && [ ! -d /opt/cni ]; then
           mkdir -p /run/opt/cni
           for d in /opt/*/; do [ ! -d "$d" ] || { mkdir "/run$d"; mount --rbind "$d" "/run$d"; }; done
