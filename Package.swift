@@ -6,7 +6,9 @@ import PackageDescription
 let strict: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-    .treatAllWarnings(as: .error)
+    .treatAllWarnings(as: .error),
+    // A backtrace needs lines; the places of variables, which optimized code seldom has, slow the build down.
+    .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))
 ]
 
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
@@ -40,12 +42,17 @@ func module(_ name: String, in folder: String, _ dependencies: [Target.Dependenc
         exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: strict)
 }
 
+/// Test targets that wait for servers instead of computing: optimizing them would only make the build longer.
+let unoptimized: Set<String> = [
+    "APIServerTests", "ClusterTests", "ControllersTests", "KVEtcdTests", "KVReplicaTests", "NetTests", "WorkerTests"
+]
+
 /// A test target at `Tests/<folder>`.
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: Bool = false) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, path: "Tests/\(name)",
         exclude: ["KVEtcdTests": ["Clients", "Transcripts"], "ClusterTests": ["Clients"]][name] ?? [],
-        swiftSettings: strict)
+        swiftSettings: strict + (unoptimized.contains(name) ? [.unsafeFlags(["-Onone"])] : []))
 }
 
 let package = Package(
