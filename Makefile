@@ -13,8 +13,12 @@ SWIFT_FLAGS := -c release
 PREFIX ?= /usr/local
 DESTDIR ?=
 PROGRAM ?= .build/release/tern
+# The commit that the program reports. A tree without git can name it: make TERN_BUILD="COMMIT SECONDS archive".
+export TERN_BUILD := $(shell sh Sources/tern/Scripts/stamp.sh)
+# Installs missing headers. Where that fails, the compiler may still find them in another place.
+headers = { sh Sources/tern/Scripts/packages.sh compile || echo "building without these packages"; }
 # Quiet but for errors; what does not build is not run.
-quietly = @mkdir -p .build && { swift build $(SWIFT_FLAGS) $(1) > .build/make.log 2>&1 \
+quietly = @$(headers) && mkdir -p .build && { swift build $(SWIFT_FLAGS) $(1) > .build/make.log 2>&1 \
 	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
 
 # Packages are made from the release program, unless PROGRAM names another one.
@@ -29,7 +33,8 @@ up: ## build and start three masters and two workers on this machine; repeat to 
 down: ## remove the cluster and everything that it put on this machine
 	@sh Sources/tern/Scripts/down.sh
 
-build: ## build every program
+build: ## build every program; installs missing headers
+	@$(headers)
 	swift build $(SWIFT_FLAGS)
 
 install: ## install the built program with units and documents: PREFIX=/usr/local DESTDIR=

@@ -9,6 +9,10 @@ let strict: [SwiftSetting] = [
     .treatAllWarnings(as: .error)
 ]
 
+/// The commit of this build, which the Makefile exports. It comes from the environment because SwiftPM caches this
+/// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
+let stamp = (Context.environment["TERN_BUILD"] ?? "").filter { $0.isLetter || $0.isNumber || $0 == " " }
+
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let embedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let tls: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
@@ -51,7 +55,7 @@ func tests(_ name: String, _ dependencies: [Target.Dependency], resources: Bool 
 let package = Package(
     name: "tern",
     products: [
-        .executable(name: "tern", targets: ["tern"]),
+        .executable(name: "tern", targets: ["tern", "CBuildStamp"]),
         .executable(name: "chaos", targets: ["chaos"]),
         .executable(name: "bench", targets: ["bench"])
     ],
@@ -78,6 +82,11 @@ let package = Package(
             cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(name: "CSecretbox", path: "Sources/Master/CSecretbox", cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(name: "CDeflate", path: "Sources/Net/CDeflate", linkerSettings: [.linkedLibrary("z")]),
+        .systemLibrary(name: "CBuild", path: "Sources/CBuild/include"),
+        // Only the product names this target: a Swift target that depended on it would be rebuilt for each commit.
+        .target(
+            name: "CBuildStamp", path: "Sources/CBuild/stamp", publicHeadersPath: ".",
+            cSettings: [.define("TERN_BUILD", to: "\"\(stamp)\"")]),
         // System
         module("System", in: "System", ["CLinux"]),
         // Raft
@@ -169,8 +178,8 @@ let package = Package(
                 "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
                 "KVReplica", "KVEtcd", "KVGateway", "KVCore",
                 "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux", "Simulation",
-                "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", arguments, crypto, logging,
-                nio, posix
+                "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
+                logging, nio, posix
             ],
             path: "Sources/tern", exclude: ["README.md", "Scripts"], swiftSettings: strict,
             linkerSettings: [

@@ -1,4 +1,5 @@
 // The one executable. It is the only reader of flags, files and environment; everything below gets validated values.
+import API
 import ArgumentParser
 import Glibc
 import KVEtcd
@@ -9,7 +10,7 @@ struct Tern: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "tern",
         abstract: "A Kubernetes-compatible cluster whose control plane is replicated by Raft.",
-        version: Version.text,
+        version: ProgramBuild.version,
         subcommands: [
             UpCommand.self, DownCommand.self, StatusCommand.self, LeaderCommand.self, KillCommand.self,
             StartCommand.self, PauseCommand.self,

@@ -163,6 +163,15 @@ private func configMap(_ name: String, _ data: JSON = [:], labels: JSON = [:]) -
         await server.stop()
     }
 
+    @Test func `the version document and the metrics name the commit of the build`() async throws {
+        let server = try await TestServer(limits: { $0.build = ProgramBuild(stamp: "abc123 1700000000 dirty") })
+        let version = try JSON.parse(Array(try server.kubectl("get", "--raw", "/version").out.utf8))
+        #expect(version["gitVersion"] == "v1.36.0+tern.2" && version["gitCommit"] == "abc123")
+        #expect(version["gitTreeState"] == "dirty" && version["buildDate"] == "2023-11-14T22:13:20Z")
+        #expect(try server.kubectl("get", "--raw", "/metrics").out.contains(#"git_commit="abc123""#))
+        await server.stop()
+    }
+
     @Test func `kubectl applies, gets, explains and deletes`() async throws {
         let server = try await TestServer()
         let version = try server.kubectl("version")

@@ -90,7 +90,8 @@ func imports(_ text: String) -> Set<String> {
         "Controllers", "APIServer", "Master", "Proxy",
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
-        "CSQLite", "CDashboard", "CDeflate", "CSecretbox", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces"
+        "CSQLite", "CDashboard", "CDeflate", "CSecretbox", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
+        "CBuild"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

@@ -65,6 +65,45 @@ import Testing
         #expect(plan.problems.first?.trouble?.contains("newer than v1.36.0+tern.1") == true)
     }
 
+    private static let earlier = ProgramBuild(stamp: "aaaa 1700000000 clean")
+    private static let later = ProgramBuild(stamp: "bbbb 1700000060 clean")
+
+    /// Masters of the target version that differ only in their commits.
+    private func plan(of builds: [ProgramBuild?], to target: ProgramBuild?) throws -> UpgradePlan {
+        var plan = try plan(builds.indices.map { master($0 + 1, Self.new) })
+        for (index, build) in builds.enumerated() { plan.members[index].build = build }
+        plan.targetBuild = target
+        return plan
+    }
+
+    @Test func `members of the same version with an earlier or an unknown commit are upgraded`() throws {
+        let plan = try plan(of: [Self.earlier, Self.later, nil], to: Self.later)
+        #expect(plan.steps.map(\.name) == ["m1", "m3"] && plan.problems.isEmpty)
+        #expect(plan.text.contains("./tern_1.36.0+tern.1+20231114221420.bbbb_$(dpkg"))
+        #expect(!plan.text.contains("look the same"))
+    }
+
+    @Test func `a member with a later commit of the same version forbids the upgrade`() throws {
+        let plan = try plan(of: [Self.earlier, Self.later], to: Self.earlier)
+        #expect(plan.problems.map(\.subject) == ["master m2"])
+    }
+
+    @Test(arguments: ["", "aaaa 1700000000 dirty"])
+    func `the plan warns when it cannot tell builds apart`(_ stamp: String) throws {
+        let plan = try plan(of: [ProgramBuild(stamp: stamp)], to: ProgramBuild(stamp: stamp))
+        #expect(plan.steps.isEmpty && plan.text.contains("look the same"))
+    }
+
+    @Test func `the commit is read from the metrics, and those of an earlier program have none`() {
+        let labels = ProgramBuild.metricLabels(of: Self.later).map { "\($0.key)=\"\($0.value)\"" }
+        #expect(MetricsText("kubernetes_build_info{\(labels.joined(separator: ","))} 1").build == Self.later)
+        #expect(MetricsText(#"kubernetes_build_info{git_version="v1.36.0+tern.1",major="1"} 1"#).build == nil)
+        #expect(ProgramVersion(ProgramBuild.version) != nil)
+    }
+
+    @Test(arguments: ["", "aaaa", "aaaa soon clean", "aaaa 1e99 clean", "main 1 clean", "aaaa 1 new"])
+    func `a malformed stamp is an unknown build`(_ stamp: String) { #expect(ProgramBuild(stamp: stamp) == nil) }
+
     @Test func `a new format of log entries is told as the point of no return`() throws {
         #expect(try plan(cluster, formats: (1, 2)).text.contains("get format 2 instead of 1"))
         #expect(try plan(cluster).text.contains("The store keeps format 1"))

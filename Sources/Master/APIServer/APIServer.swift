@@ -20,7 +20,9 @@ import Tracing
 package struct APIServerConfiguration: Sendable {
     /// This master's name, for logs.
     package var name: String
-    package var gitVersion = "v1.36.0+tern.2"
+    package var gitVersion = ProgramBuild.version
+    /// nil: the commit is unknown.
+    package var build: ProgramBuild?
     package var readsInFlightMax = 4000
     package var writesInFlightMax = 2000
     /// A watch whose client leaves more bytes unread is ended.
@@ -107,7 +109,7 @@ package final class APIServer: HTTPService {
         catalogue.prepare { feed.serve($0.served) }
         self.feed = feed
         self.metrics = ServerMetrics(metrics)
-        BuildMetrics.register(metrics, version: configuration.gitVersion)
+        BuildMetrics.register(metrics, labels: ProgramBuild.metricLabels(of: configuration.build))
         kubelets = configuration.kubelet.map { KubeletDialer($0, group: group, logger: logger) }
         clusterServices = ClusterServices(objects: objects, kubelets: configuration.kubelet)
         lateServices.use(clusterServices)

@@ -248,6 +248,7 @@ package final class MasterNode: Sendable {
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica
     ) throws -> APIServerConfiguration {
         var settings = APIServerConfiguration(name: configuration.name)
+        settings.build = configuration.build
         settings.urgent = UrgentLoop()
         configuration.access.apply(to: &settings)
         let kubelet = try identity.kubeletClientCertificate()

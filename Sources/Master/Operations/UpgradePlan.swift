@@ -11,9 +11,15 @@ package struct MemberVersion: Hashable, Sendable {
     package var host: String
     /// nil: unknown, since it does not answer.
     package var version: ProgramVersion?
+    /// nil: unknown, since it does not answer or its program reports no commit.
+    package var build: ProgramBuild?
     package var isLeader: Bool
 
-    package init(_ role: Role, _ name: String, _ host: String, _ version: String?, isLeader: Bool = false) {
+    package init(
+        _ role: Role, _ name: String, _ host: String, _ version: String?, build: ProgramBuild? = nil,
+        isLeader: Bool = false
+    ) {
+        self.build = build
         self.role = role
         self.name = name
         self.host = host
@@ -29,6 +35,13 @@ package struct MemberVersion: Hashable, Sendable {
     }
 }
 
+extension MetricsText {
+    /// The commit in `kubernetes_build_info`; nil: the program reports none.
+    package var build: ProgramBuild? {
+        samples["kubernetes_build_info"]?.first.flatMap { ProgramBuild(metricLabels: $0.labels) }
+    }
+}
+
 package struct UpgradePlan: Sendable {
     /// How the members are started.
     package enum Home: Sendable { case services, developmentCluster }
@@ -36,6 +49,8 @@ package struct UpgradePlan: Sendable {
     static let backupHoursMax = 26.0
 
     package var target: ProgramVersion
+    /// The commit of this program; nil: unknown.
+    package var targetBuild: ProgramBuild?
     package var members: [MemberVersion]
     package var home: Home
     /// The format of new log entries now, and the newest one that this program writes.
@@ -61,22 +76,36 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Decisions
 
+    /// A member that reports no commit runs another program than one that knows its commit.
+    private func runsTarget(_ member: MemberVersion) -> Bool {
+        member.version == target && member.build?.shortCommit == targetBuild?.shortCommit
+    }
+
+    /// A later commit is newer only within one version, and only if both commits are known.
+    private func isNewer(_ member: MemberVersion) -> Bool {
+        guard let version = member.version else { return false }
+        guard version == target, let build = member.build, let targetBuild else { return version > target }
+        return build.seconds > targetBuild.seconds
+    }
+
     /// The members that do not run the new program yet, in the order of their restarts: masters first, the leader as
     /// the last one of them, so that leadership moves once.
     package var steps: [MemberVersion] {
         func rank(_ member: MemberVersion) -> Int { member.role == .worker ? 2 : member.isLeader ? 1 : 0 }
-        return members.filter { $0.version != target }.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
+        return members.filter { !runsTarget($0) }.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
     }
 
     /// Each one must be solved before the next member is restarted.
     package var problems: [Finding] {
         var found = findings.filter { $0.trouble != nil && !$0.allowsUpgrade }
         for member in members {
-            guard let version = member.version, version > target else { continue }
+            guard let version = member.version, isNewer(member) else { continue }
+            let newer = Self.name(version, member.build)
             found.append(
                 Finding(
-                    "\(member.role.rawValue) \(member.name)", "it runs \(version), which is newer than \(target)",
-                    remedy: "install \(version) on this machine"))
+                    "\(member.role.rawValue) \(member.name)",
+                    "it runs \(newer), which is newer than \(Self.name(target, targetBuild))",
+                    remedy: "install \(newer) on this machine"))
         }
         guard !steps.isEmpty, backupAge.map({ $0 > Self.backupHoursMax * 3600 }) ?? true else { return found }
         let trouble = backupAge.map { "the last one is \(Int($0 / 3600)) hours old" } ?? "there is none on this machine"
@@ -86,9 +115,22 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Text
 
+    private static func name(_ version: ProgramVersion, _ build: ProgramBuild?) -> String {
+        version.description + (build.map { " (\($0.summary))" } ?? "")
+    }
+
+    /// A warning if members that count as done may run another program all the same.
+    private var uncertainty: String? {
+        guard members.contains(where: runsTarget) else { return nil }
+        guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
+        guard targetBuild.treeState == .dirty else { return nil }
+        return "This program has uncommitted changes: such builds of one commit look the same."
+    }
+
     package var text: String {
-        var lines = ["Upgrade to \(target), the version of this program", ""]
+        var lines = ["Upgrade to \(Self.name(target, targetBuild)), the version of this program", ""]
         lines += table
+        if let uncertainty { lines += ["", uncertainty] }
         let problems = problems
         if !problems.isEmpty {
             lines += ["", "Not now. Solve this first:"]
@@ -111,12 +153,13 @@ package struct UpgradePlan: Sendable {
 
     private var table: [String] {
         let rows =
-            [["MEMBER", "ADDRESS", "VERSION", ""]]
+            [["MEMBER", "ADDRESS", "VERSION", "COMMIT", ""]]
             + members.map { member in
-                let state = member.version == target ? "done" : member.isLeader ? "leads" : ""
-                return [member.name, member.host, member.version?.description ?? "unknown", state]
+                let state = runsTarget(member) ? "done" : member.isLeader ? "leads" : ""
+                let version = member.version?.description ?? "unknown"
+                return [member.name, member.host, version, member.build?.shortCommit ?? "unknown", state]
             }
-        let widths = (0..<4).map { column in rows.map { $0[column].count }.max() ?? 0 }
+        let widths = rows[0].indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
         return rows.map { row in
             let cells = zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }
             let line = cells.joined(separator: "  ")
@@ -137,7 +180,8 @@ package struct UpgradePlan: Sendable {
     /// The commands of one step. The last one returns when the member is ready.
     private func commands(_ step: MemberVersion) -> [String] {
         guard home == .services else { return ["tern restart \(step.name)"] }
-        let install = "apt-get install ./tern_\(target.package)_$(dpkg --print-architecture).deb"
+        let package = target.package + (targetBuild?.packageSuffix ?? "")
+        let install = "apt-get install ./tern_\(package)_$(dpkg --print-architecture).deb"
         let restart = "on \(step.host): \(install) && systemctl restart tern-\(step.role.rawValue)"
         guard step.role == .master else {
             return [restart, "kubectl wait node/\(step.name) --for=condition=Ready --timeout=60s"]

@@ -83,7 +83,7 @@ package final class Kubelet: Sendable {
             ShutdownGuard($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
         }
         KubeletMetrics.register(in: metrics, loop: loop, nodeName: configuration.nodeName)
-        BuildMetrics.register(metrics, version: configuration.version)
+        BuildMetrics.register(metrics, labels: ProgramBuild.metricLabels(of: configuration.build))
         ProcessMetrics.register(metrics)
         source = PodSource(client: client, nodeName: configuration.nodeName, logger: logger) { loop.tell($0) }
         manifestFolder = configuration.staticPodDirectory.map { path in

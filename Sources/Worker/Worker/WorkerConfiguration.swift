@@ -19,6 +19,8 @@ package struct WorkerConfiguration: Sendable {
     package var masters: [Backend]
     /// The cluster's authority, and the node's certificates and keys.
     package var files: NodeFiles
+    /// The commit that this program reports; nil: unknown.
+    package var build: ProgramBuild?
     /// Replace certificates before they end.
     package var rotatesCertificates = true
     package var clusterDomain = "cluster.local"

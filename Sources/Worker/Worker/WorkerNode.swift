@@ -215,6 +215,7 @@ package final class WorkerNode: Sendable {
         let addresses = configuration.network
         var settings = KubeletConfiguration(
             nodeName: configuration.name, nodeIPs: addresses.nodeAddresses.map(\.description))
+        settings.build = configuration.build
         settings.listenHost = addresses.everyAddress
         settings.runtimeEndpoint = endpoint
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)

@@ -193,6 +193,7 @@ struct MasterCommand: AsyncParsableCommand {
         var configuration = MasterConfiguration(
             name: name, dataDirectory: dataDir, identityDirectory: pki, advertiseAddress: advertiseAddress,
             initialCluster: members)
+        configuration.build = ProgramBuild.current
         configuration.clusterToken = initialClusterToken
         configuration.joins = initialClusterState == "existing"
         configuration.apiPort = securePort

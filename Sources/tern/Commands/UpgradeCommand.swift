@@ -4,6 +4,8 @@ import API
 import APIClient
 import ArgumentParser
 import KVCore
+import NIOCore
+import NetHTTP
 import NetPKI
 import Operations
 import Worker
@@ -27,17 +29,22 @@ struct UpgradeCommand: ParsableCommand {
         @OptionGroup var machine: MachineServices
 
         func run() async throws {
-            guard let target = ProgramVersion(Version.text) else { throw CommandFailure("this program has no version") }
+            guard let target = ProgramVersion(ProgramBuild.version) else {
+                throw CommandFailure("this program has no version")
+            }
             let cluster = try home()
             try checkAuthority(cluster.access)
             let status = try await cluster.access.tree("/tern/status", "its state")
             let masters = try await cluster.access.masterFacts(identity: cluster.identity)
             let nodes = try await cluster.access.client.list(.nodes, namespace: nil, ListOptions()).items
+            let workers = await Self.workers(nodes, target: target, cluster.access.client)
             await cluster.access.client.shutdown()
             let leader = status["leader"]?.string
             let members =
-                masters.map { MemberVersion(.master, $0.name, $0.host, $0.version, isLeader: $0.name == leader) }
-                + nodes.map { MemberVersion(node: $0) }
+                masters.map {
+                    MemberVersion(
+                        .master, $0.name, $0.host, $0.version, build: $0.metrics?.build, isLeader: $0.name == leader)
+                } + workers
             let now = Timestamp.nowSeconds()
             // Masters of the first release write format 1 and do not tell it. Only encryption raises it above 2.
             let format = Int(status["entryVersion"]?.int ?? 1)
@@ -46,9 +53,43 @@ struct UpgradeCommand: ParsableCommand {
                 target: target, members: members, home: cluster.home,
                 formats: (format, max(format, Int(EntryFormat.compressedValues))),
                 backupAge: saved.map { now - $0 }, backupCommand: cluster.backupCommand)
+            plan.targetBuild = ProgramBuild.current
             plan.findings = Diagnosis.masters(masters, now: now) + Diagnosis.nodes(nodes)
             say(plan.text)
             if !plan.problems.isEmpty { throw ExitCode(1) }
+        }
+
+        /// Kubelets that are asked for their commit at the same time.
+        private static let requestsMax = 16
+
+        /// A Node has only the version. The commit comes from the kubelet's metrics, which cannot be stale after a
+        /// rollback as an annotation would be. Only Ready nodes of the target version are asked.
+        private static func workers(
+            _ nodes: [JSON], target: ProgramVersion, _ client: RESTClient
+        ) async -> [MemberVersion] {
+            var workers = nodes.map { MemberVersion(node: $0) }
+            let asked = nodes.indices.filter { index in
+                let conditions = nodes[index]["status", "conditions"]?.elements ?? []
+                let isReady = conditions.contains { $0["type"] == "Ready" && $0["status"] == "True" }
+                return isReady && workers[index].version == target
+            }
+            await withTaskGroup(of: (Int, ProgramBuild?).self) { group in
+                for (started, index) in asked.enumerated() {
+                    if started >= requestsMax, let (done, build) = await group.next() { workers[done].build = build }
+                    group.addTask { [name = workers[index].name] in (index, await build(ofNode: name, client)) }
+                }
+                for await (done, build) in group { workers[done].build = build }
+            }
+            return workers
+        }
+
+        private static func build(ofNode name: String, _ client: RESTClient) async -> ProgramBuild? {
+            do {
+                let answer = try await client.raw("GET", "/api/v1/nodes/\(name)/proxy/metrics")
+                if answer.status == 200 { return MetricsText(String(buffer: answer.body)).build }
+                complain("warning: the commit of worker \(name) is unknown: HTTP status \(answer.status)")
+            } catch { complain("warning: the commit of worker \(name) is unknown: \(error)") }
+            return nil
         }
 
         private struct Cluster {

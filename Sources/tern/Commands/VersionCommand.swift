@@ -1,14 +1,15 @@
-// `tern version`.
+// `tern version`. Scripts read the version as the second word of its line, or from `tern --version`.
+import API
 import ArgumentParser
 
-enum Version {
-    /// The version of the Kubernetes API. Tern's own version is build metadata, so that version checks of Helm charts
-    /// pass.
-    static let text = "v1.36.0+tern.2"
-}
-
 struct VersionCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "version", abstract: "Print the version.")
+    static let configuration = CommandConfiguration(
+        commandName: "version", abstract: "Print the version, the commit and the commit's date.")
+    @Flag(help: "Print only the version of this build's package.") var package = false
 
-    func run() { say("tern \(Version.text)") }
+    func run() {
+        let build = ProgramBuild.current
+        guard !package else { return say(ProgramBuild.version.dropFirst() + (build?.packageSuffix ?? "")) }
+        say("tern \(ProgramBuild.version)" + (build.map { " (\($0.summary))" } ?? ""))
+    }
 }

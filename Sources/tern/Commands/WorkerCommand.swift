@@ -157,6 +157,7 @@ struct WorkerCommand: AsyncParsableCommand {
         try setNetwork(of: &configuration)
         try setPods(of: &configuration)
         try setLimits(of: &configuration)
+        configuration.build = ProgramBuild.current
         configuration.rotatesCertificates = rotateCertificates
         configuration.tracing = try tracing.settings()
         configuration.tlsRules = try tls.rules()

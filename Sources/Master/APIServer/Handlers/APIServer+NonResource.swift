@@ -75,21 +75,14 @@ extension APIServer {
     }
 
     private var versionTree: JSON {
-        let version = configuration.gitVersion
+        let build = configuration.build
         return [
             "major": "1", "minor": "36", "emulationMajor": "1", "emulationMinor": "36", "minCompatibilityMajor": "1",
-            "minCompatibilityMinor": "35", "gitVersion": .string(version), "gitCommit": "", "gitTreeState": "clean",
-            "buildDate": "1970-01-01T00:00:00Z", "goVersion": "go1.24", "compiler": "swift",
-            "platform": .string(Self.platform)
+            "minCompatibilityMinor": "35", "gitVersion": .string(configuration.gitVersion),
+            "gitCommit": .string(build?.commit ?? ""), "gitTreeState": .string(build?.treeState.rawValue ?? ""),
+            "buildDate": .string(Timestamp.text(build?.seconds ?? 0)), "goVersion": "go1.24", "compiler": "swift",
+            "platform": .string(ProgramBuild.platform)
         ]
-    }
-
-    private static var platform: String {
-        #if arch(arm64)
-            "linux/arm64"
-        #else
-            "linux/amd64"
-        #endif
     }
 
     private func respondMetrics(_ exchange: Exchange) {

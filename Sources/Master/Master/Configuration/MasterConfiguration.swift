@@ -50,6 +50,8 @@ package struct MasterConfiguration: Sendable {
     package var identityDirectory: String
     /// The address by which others reach this master.
     package var advertiseAddress: String
+    /// The commit that this program reports; nil: unknown.
+    package var build: ProgramBuild?
     package var listenHost = "0.0.0.0"
     package var apiPort = 6443
     package var peerPort = 2380

@@ -1,21 +1,11 @@
-// `kubernetes_build_info`: the version of a running part, by which alerts find parts of different versions.
+// `kubernetes_build_info`: the version and commit of a running program. Alerts and `tern upgrade plan` compare them.
 
 package enum BuildMetrics {
-    /// `version`: as clients see it, `v1.36.0+tern.2`.
-    package static func register(_ registry: MetricsRegistry, version: String) {
-        let numbers = version.drop { $0 == "v" }.split(separator: ".", maxSplits: 2).map(String.init)
-        guard numbers.count > 1 else { return }
+    /// Registers the metric with the value 1 and these labels.
+    package static func register(_ registry: MetricsRegistry, labels: [String: String]) {
+        let sorted = labels.sorted { $0.key < $1.key }
         let family = registry.gauge(
-            "kubernetes_build_info", help: "The version of this program.",
-            labels: ["compiler", "git_version", "major", "minor", "platform"])
-        family.set(1, ["swift", version, numbers[0], numbers[1], platform])
-    }
-
-    private static var platform: String {
-        #if arch(arm64)
-            "linux/arm64"
-        #else
-            "linux/amd64"
-        #endif
+            "kubernetes_build_info", help: "The version of this program.", labels: sorted.map(\.key))
+        family.set(1, sorted.map(\.value))
     }
 }

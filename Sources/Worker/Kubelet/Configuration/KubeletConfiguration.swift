@@ -57,7 +57,9 @@ package struct KubeletConfiguration: Sendable {
     package var podProcessesMax: Int64 = 0
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
-    package var version = "v1.36.0+tern.2"
+    package var version = ProgramBuild.version
+    /// The commit that this program reports; nil: unknown.
+    package var build: ProgramBuild?
     package var leaseSeconds: Int64 = 8
     var leaseRenewEvery: Nanoseconds = .seconds(2)
     var statusUpdateEvery: Nanoseconds = .seconds(10)
