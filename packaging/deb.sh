@@ -5,6 +5,8 @@ cd "$(dirname "$0")/.."
 program=${PROGRAM:-.build/release/tern}
 output=${OUTPUT:-.build/package}
 command -v dpkg-deb >/dev/null || { echo "make deb: dpkg-deb is missing: this needs Debian or Ubuntu" >&2; exit 1; }
+[ -x "$program" ] || { echo "make deb: $program is missing: run make build first" >&2; exit 1; }
+. packaging/package.sh
 stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
 chmod 755 "$stage"
 DESTDIR=$stage PREFIX=/usr PROGRAM=$program sh packaging/install.sh
@@ -13,7 +15,6 @@ install -d -m 755 "$stage/etc/tern"
 
 # The oldest C library that has every function which the program calls.
 libc=$(grep -aoE 'GLIBC_2\.[0-9]+' "$program" | sort -uV | tail -n 1 | sed 's/GLIBC_//')
-version=$("$program" --version | sed 's/^v//')
 architecture=$(dpkg --print-architecture)
 size=$(du -sk "$stage" | cut -f1)
 install -d -m 755 "$stage/DEBIAN"

@@ -35,9 +35,8 @@ install -d "$root/share/man/man1"
 sh packaging/man.sh "$program" | gzip -9n >"$root/share/man/man1/tern.1.gz"
 
 doc=$root/share/doc/tern
-install -d "$doc/docs" "$doc/examples"
-install -m 644 README.md CHANGELOG.md "$doc/"
-install -m 644 docs/*.md "$doc/docs/"
+install -d "$doc/examples"
+sh packaging/documents.sh "$doc"
 install -m 644 packaging/master.env packaging/worker.env "$doc/examples/"
 # Licences of the libraries that the program contains.
 for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE*; do
@@ -46,7 +45,7 @@ for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE*; do
   install -d "$doc/licences/$library"
   install -m 644 "$licence" "$doc/licences/$library/"
 done
-sh packaging/sbom.sh "$program" >"$doc/tern.spdx.json"
+sh packaging/sbom.sh "$root/bin/tern" >"$doc/tern.spdx.json"
 install -d "$root/share/tern"
 cp -r packaging/monitoring "$root/share/tern/"
 # For the development cluster: `tern up`.

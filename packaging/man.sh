@@ -4,7 +4,7 @@ set -eu
 program=$1
 # Text as it stands: roff reads a point or an apostrophe at the begin of a line, and every backslash, as a command.
 verbatim() { printf '.nf\n'; sed -e 's/\\/\\e/g' -e "s/^\([.']\)/\\\\\&\1/" -e 's/-/\\-/g'; printf '.fi\n'; }
-commands() { "$program" "$@" --help | sed -n '/^SUBCOMMANDS:/,/^ *See /p' | sed -n 's/^  \([a-z][a-z-]*\) .*/\1/p'; }
+commands() { "$program" "$@" --help | sed -n '/^[A-Z ]*SUBCOMMANDS:/,/^ *See /p' | sed -n 's/^  \([a-z][a-z-]*\) .*/\1/p'; }
 section() {
   printf '.SS tern %s\n' "$*"
   "$program" "$@" --help | verbatim
