@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball test test-vm test-install test-compose test-upgrade lint format sim chaos chaos-check bench fuzz
+.PHONY: help up down build install deb tarball test test-vm test-install test-compose test-upgrade lint format flags sim chaos chaos-check bench fuzz
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -68,6 +68,10 @@ lint: ## check the format
 
 format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
+
+flags: ## write docs/flags.md from the help texts
+	$(call quietly,--build-tests)
+	UPDATE=1 swift test $(SWIFT_FLAGS) --skip-build --disable-testable-imports --filter 'HelpTests/.*the page of flags'
 
 sim: ## run the simulator: SEED=n COUNT=n WEATHER=name
 	$(call quietly,--product tern)

@@ -11,18 +11,28 @@ struct Tern: AsyncParsableCommand {
         commandName: "tern",
         abstract: "A Kubernetes-compatible cluster whose control plane is replicated by Raft.",
         version: ProgramBuild.version,
-        subcommands: [
-            UpCommand.self, DownCommand.self, StatusCommand.self, LeaderCommand.self, KillCommand.self,
-            StartCommand.self, PauseCommand.self,
-            ResumeCommand.self, RestartCommand.self, IsolateCommand.self, HealCommand.self, HostCommand.self,
-            ImageCommand.self,
-            InitCommand.self, JoinCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
-            BackupCommand.self, RestoreCommand.self, UndeleteCommand.self, UpgradeCommand.self, MemberCommand.self,
-            SnapshotCommand.self, EncryptionCommand.self,
-            TokenCommand.self, KubeconfigCommand.self, KeysCommand.self, KVCommand.self,
-            SimCommand.self,
-            DoctorCommand.self, DashboardCommand.self, TraceCommand.self, VersionCommand.self,
-            GatewayCommand.self
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    InitCommand.self, JoinCommand.self, StatusCommand.self, LeaderCommand.self, TokenCommand.self,
+                    KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
+                    KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
+                    VersionCommand.self
+                ]),
+            CommandGroup(
+                name: "Backup and repair",
+                subcommands: [
+                    DoctorCommand.self, TraceCommand.self, BackupCommand.self, RestoreCommand.self, UndeleteCommand.self
+                ]),
+            CommandGroup(name: "Store", subcommands: [KVCommand.self, MemberCommand.self, SnapshotCommand.self]),
+            CommandGroup(
+                name: "Development cluster",
+                subcommands: [
+                    UpCommand.self, DownCommand.self, KillCommand.self, StartCommand.self, RestartCommand.self,
+                    PauseCommand.self, ResumeCommand.self, IsolateCommand.self, HealCommand.self, HostCommand.self,
+                    SimCommand.self, GatewayCommand.self
+                ])
         ])
 
     static func main() async {

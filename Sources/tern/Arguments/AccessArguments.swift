@@ -21,17 +21,17 @@ struct AccessArguments: ParsableArguments {
     var oidcClientId: String?
     @Option(help: "The claim that is the user's name.")
     var oidcUsernameClaim = "sub"
-    @Option(help: "Put before the user's name; - for nothing. [default: the issuer's URL and #, but nothing for email]")
+    @Option(help: "A prefix for user names; - for none. [default: the issuer's URL and #, but nothing for email]")
     var oidcUsernamePrefix = ""
     @Option(help: "The claim with the user's groups.")
     var oidcGroupsClaim = ""
-    @Option(help: "Put before each group.")
+    @Option(help: "A prefix for group names.")
     var oidcGroupsPrefix = ""
     @Option(help: "A claim that tokens must have, as key=value; may be repeated.")
     var oidcRequiredClaim: [String] = []
     @Option(help: "The authorities of the issuer's certificate. [default: the machine's]")
     var oidcCaFile: String?
-    @Option(help: "Signature algorithms of the issuer's tokens, with commas between them.")
+    @Option(help: "Signature algorithms of the issuer's tokens, comma-separated.")
     var oidcSigningAlgs = "RS256"
     @Option(help: "The authorities of front proxies' certificates. [default: the cluster's front-proxy-ca]")
     var requestheaderClientCaFile: String?
@@ -43,14 +43,15 @@ struct AccessArguments: ParsableArguments {
     var requestheaderUidHeaders = "X-Remote-Uid"
     @Option(help: "Headers in which a front proxy names the user's groups.")
     var requestheaderGroupHeaders = "X-Remote-Group"
-    @Option(help: "Beginnings of the headers in which a front proxy gives more about the user.")
+    @Option(help: "Prefixes of the headers in which a front proxy sends extra attributes of the user.")
     var requestheaderExtraHeadersPrefix = "X-Remote-Extra-"
     @OptionGroup var audit: AuditArguments
     @Option(help: "Whether FlowSchemas and PriorityLevelConfigurations decide which request comes next.")
     var enablePriorityAndFairness = true
-    @Option(help: "Requests under way that read; with the next one, the seats of all priority levels.")
+    @Option(
+        help: "The limit of concurrent reads. With priority and fairness, both limits add up to the total of seats.")
     var maxRequestsInflight = 4000
-    @Option(help: "Requests under way that write.")
+    @Option(help: "The limit of concurrent writes.")
     var maxMutatingRequestsInflight = 2000
 
     func validate() throws {

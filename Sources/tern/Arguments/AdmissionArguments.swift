@@ -7,14 +7,13 @@ import Worker
 
 struct AdmissionArguments: ParsableArguments {
     @Option(
-        help:
-            """
-            Admission plugins to switch on, with commas between them: AlwaysPullImages, DenyServiceExternalIPs, \
-            EventRateLimit, PodNodeSelector.
+        help: """
+            Admission plugins to enable, comma-separated: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, \
+            PodNodeSelector.
             """
     )
     var enableAdmissionPlugins: [String] = []
-    @Option(help: "Admission plugins to switch off, with commas between them.")
+    @Option(help: "Admission plugins to disable, comma-separated.")
     var disableAdmissionPlugins: [String] = []
 
     private static func names(_ lists: [String]) -> [String] {

@@ -28,10 +28,11 @@ struct AuditArguments: ParsableArguments {
     @Option(help: "Mode batch: whether batches are limited by rate.") var auditLogBatchThrottleEnable = false
     @Option(help: "Mode batch: batches per second.") var auditLogBatchThrottleQps = 0.0
     @Option(help: "Mode batch: batches at once after a pause.") var auditLogBatchThrottleBurst = 0
-    @Option(help: "Whether long events lose their bodies.") var auditLogTruncateEnabled = false
-    @Option(help: "Bytes of an event that is not shortened.") var auditLogTruncateMaxEventSize = 100 << 10
+    @Option(help: "Whether request and response bodies are removed from oversized events.")
+    var auditLogTruncateEnabled = false
+    @Option(help: "The size in bytes above which an event is truncated.") var auditLogTruncateMaxEventSize = 100 << 10
     @Option(help: "Bytes of events that are written together.") var auditLogTruncateMaxBatchSize = 10 << 20
-    @Option(help: "The form of the file; only json.") var auditLogFormat = "json"
+    @Option(help: "The format of the file; only json.") var auditLogFormat = "json"
     @Option(help: "The version of the events; only audit.k8s.io/v1.") var auditLogVersion = "audit.k8s.io/v1"
     @Option(help: "A kubeconfig that names the server to which audit events are sent.")
     var auditWebhookConfigFile: String?
@@ -42,10 +43,12 @@ struct AuditArguments: ParsableArguments {
     @Option(help: "Mode batch: whether requests are limited by rate.") var auditWebhookBatchThrottleEnable = true
     @Option(help: "Mode batch: requests per second.") var auditWebhookBatchThrottleQps = 10.0
     @Option(help: "Mode batch: requests at once after a pause.") var auditWebhookBatchThrottleBurst = 15
-    @Option(help: "The pause before a failed request is sent again; each later pause is half as long again.")
+    @Option(help: "The pause before a failed request is sent again; each later pause is 1.5 times as long.")
     var auditWebhookInitialBackoff = "10s"
-    @Option(help: "Whether long events lose their bodies.") var auditWebhookTruncateEnabled = false
-    @Option(help: "Bytes of an event that is not shortened.") var auditWebhookTruncateMaxEventSize = 100 << 10
+    @Option(help: "Whether request and response bodies are removed from oversized events.")
+    var auditWebhookTruncateEnabled = false
+    @Option(help: "The size in bytes above which an event is truncated.") var auditWebhookTruncateMaxEventSize =
+        100 << 10
     @Option(help: "Bytes of one request, about.") var auditWebhookTruncateMaxBatchSize = 10 << 20
     @Option(help: "The version of the events; only audit.k8s.io/v1.") var auditWebhookVersion = "audit.k8s.io/v1"
 

@@ -9,22 +9,21 @@ import Worker
 
 struct AuthorizationArguments: ParsableArguments {
     @Option(
-        help:
-            """
-            The authorizers in their order, with commas between them: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny. \
-            [default: Node,RBAC]
+        help: """
+            The authorizers in their order, comma-separated: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny. [default: \
+            Node,RBAC]
             """
     )
     var authorizationMode: [String] = []
     @Option(help: "An AuthorizationConfiguration as kube-apiserver reads it; instead of the other flags.")
     var authorizationConfig: String?
-    @Option(help: "A kubeconfig that leads to the webhook of the mode Webhook.")
+    @Option(help: "A kubeconfig that names the webhook of the mode Webhook.")
     var authorizationWebhookConfigFile: String?
     @Option(help: "The version of the SubjectAccessReviews for this webhook: v1 or v1beta1. [default: v1beta1]")
     var authorizationWebhookVersion: String?
-    @Option(help: "How long the webhook's allowing answers are kept. [default: 5m]")
+    @Option(help: "How long the webhook's 'allowed' answers are cached. [default: 5m]")
     var authorizationWebhookCacheAuthorizedTtl: String?
-    @Option(help: "How long its other answers are kept. [default: 30s]")
+    @Option(help: "How long the webhook's other answers are cached. [default: 30s]")
     var authorizationWebhookCacheUnauthorizedTtl: String?
 
     private var hasOlderFlags: Bool {

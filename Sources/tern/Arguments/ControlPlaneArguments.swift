@@ -4,14 +4,12 @@ import Operations
 
 struct ControlPlaneArguments: ParsableArguments {
     @Option(
-        help:
-            """
-            All masters together, HOST or HOST:PORT, as a load balancer or a DNS name: printed commands and \
-            kubeconfigs lead there.
+        help: """
+            A load balancer or DNS name for all masters, HOST or HOST:PORT. Printed commands and kubeconfigs use it.
             """
     )
     var controlPlaneEndpoint: String?
-    @Option(help: "A further name or address in the masters' certificates. May be repeated.")
+    @Option(help: "An additional name or address in the masters' certificates. May be repeated.")
     var tlsSan: [String] = []
 
     func validate() throws {

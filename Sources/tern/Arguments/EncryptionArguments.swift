@@ -12,7 +12,11 @@ struct EncryptionArguments: ParsableArguments {
     @Option(help: "Whether that file is read again when it changes.")
     var encryptionProviderConfigAutomaticReload = false
 
-    @Flag(help: "Serve without the keys of stored values, too, so that an administrator can delete these.")
+    @Flag(
+        help: """
+            Serve even if the keys of some stored values are missing, so that an administrator can delete those \
+            values.
+            """)
     var acceptUnreadableValues = false
 
     func validate() throws {

@@ -4,11 +4,7 @@ import Worker
 
 struct GroupArguments: ParsableArguments {
     @Option(
-        help:
-            """
-            The maker of control groups, systemd or cgroupfs, where the container runtime does not say; nearly every \
-            runtime does.
-            """
+        help: "systemd or cgroupfs; used only if the container runtime does not report its cgroup driver."
     )
     var cgroupDriver: String?
     @Flag(

@@ -8,16 +8,16 @@ struct NetworkArguments: ParsableArguments {
     @Option(
         help: """
             How packets travel between workers: vxlan or host-gw; none: another program (Flannel, Calico, Cilium) \
-            connects the pods. [a master tells it to workers that join]
+            connects the pods. Workers that join get the masters' value.
             """)
     var overlay = "vxlan"
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Enforce NetworkPolicies, unless another program does. [a master tells it to workers that join]")
+        help: "Enforce NetworkPolicies, unless another program does. Workers that join get the masters' value.")
     var networkPolicy = true
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Answer for Services, unless another program does. [a master tells it to workers that join]")
+        help: "Route traffic to Services, unless another program does. Workers that join get the masters' value.")
     var proxy = true
 
     /// For workers that join.

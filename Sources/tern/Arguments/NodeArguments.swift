@@ -9,7 +9,7 @@ struct NodeArguments: ParsableArguments {
     @Option(
         help: """
             external: a cloud controller in the cluster gives the node its addresses, zone and region; until then no \
-            pod gets there.
+            pod is scheduled there.
             """)
     var cloudProvider = ""
     @Option(help: "The node's name with its cloud provider, as the cloud controller expects it.")
@@ -17,26 +17,23 @@ struct NodeArguments: ParsableArguments {
     @Option(help: "Pods that the node may have.")
     var maxPods = 110
     @Option(
-        help: """
-            Amounts that the machine's own programs need and pods do not get: \
-            cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000.
-            """)
+        help: "Resources reserved for the machine's own programs: cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000.")
     var systemReserved = ""
-    @Option(help: "The same for the worker and its container runtime.")
+    @Option(help: "Resources reserved for the worker and its container runtime, as in --system-reserved.")
     var kubeReserved = ""
     @Option(help: "Percent of the images' disk in use above which unused images are removed; 100: never.")
     var imageGcHighThreshold = 85
-    @Option(help: "Percent of the images' disk in use down to which they are removed.")
+    @Option(help: "Percent of the images' disk in use at which the removal of images stops.")
     var imageGcLowThreshold = 80
-    @Option(help: "Size at which a container's log is put aside and a new one begins.")
+    @Option(help: "The size at which a container's log is rotated.")
     var containerLogMaxSize = "10Mi"
-    @Option(help: "Log files that stay of a container.")
+    @Option(help: "Log files that are kept for each container.")
     var containerLogMaxFiles = 5
     @Option(help: "The file with the machine's DNS servers, for pods that use them.")
     var resolvConf = "/etc/resolv.conf"
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Leave the machine's kernel settings, and refuse to start where pods need others.")
+        help: "Do not change kernel settings; refuse to start if they differ from what pods need.")
     var protectKernelDefaults = false
 
     /// `isAddressChosen`: an operator named the node's address.

@@ -9,10 +9,10 @@ struct PodLimitArguments: ParsableArguments {
 
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,
-        help: "Containers that name no seccomp profile get RuntimeDefault. [a master tells it to workers that join]")
+        help: "Containers that name no seccomp profile get RuntimeDefault. Workers that join get the masters' value.")
     var seccompDefault = false
     @Option(
         parsing: .unconditional,
-        help: "Processes and threads that one pod may have; -1: any number. [a master tells it to workers that join]")
+        help: "Processes and threads that one pod may have; -1: any number. Workers that join get the masters' value.")
     var podMaxPids: Int64 = -1
 }

@@ -14,14 +14,14 @@ struct ServiceAccountArguments: ParsableArguments {
             [default: https://kubernetes.default.svc.<cluster-domain>]
             """)
     var serviceAccountIssuer: [String] = []
-    @Option(help: "The audiences of the API, with commas between them. [default: the issuers]")
+    @Option(help: "The audiences of the API, comma-separated. [default: the issuers]")
     var apiAudiences = ""
     @Option(help: "Where others find the public keys, if not below the issuer: an https URL.")
     var serviceAccountJwksUri: String?
     @Option(
         help: "Whether tokens of pods are valid for a year, for clients that read the file only once: true or false.")
     var serviceAccountExtendTokenExpiration = true
-    @Option(help: "A file with RSA or ECDSA keys (PEM) whose tokens are accepted besides; may be repeated.")
+    @Option(help: "A file with RSA or ECDSA keys (PEM) whose tokens are also accepted; may be repeated.")
     var serviceAccountKeyFile: [String] = []
 
     private var issuers: [String] {

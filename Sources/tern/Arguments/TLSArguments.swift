@@ -6,10 +6,9 @@ struct TLSArguments: ParsableArguments {
     @Option(help: "VersionTLS12 or VersionTLS13: older versions are refused. [default: VersionTLS12]")
     var tlsMinVersion: String?
     @Option(
-        help:
-            """
-            The cipher suites of TLS 1.2, with commas between them. [default: those with forward secrecy and \
-            authenticated encryption]
+        help: """
+            The cipher suites of TLS 1.2, comma-separated. [default: those with forward secrecy and authenticated \
+            encryption]
             """)
     var tlsCipherSuites: String?
 

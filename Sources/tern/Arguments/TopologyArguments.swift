@@ -14,7 +14,7 @@ struct TopologyArguments: ParsableArguments {
     var topologyManagerPolicy = "none"
     @Option(help: "What gets the same NUMA nodes: each container, or the pod.")
     var topologyManagerScope = "container"
-    @Option(help: "Static gives containers of Guaranteed pods memory of certain NUMA nodes.")
+    @Option(help: "None, or Static: containers of Guaranteed pods get memory from specific NUMA nodes.")
     var memoryManagerPolicy = "None"
     @Option(
         help:

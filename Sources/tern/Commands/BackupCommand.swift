@@ -13,10 +13,10 @@ struct BackupCommand: AsyncParsableCommand {
         commandName: "backup", abstract: "Save the cluster's data and identity to one file.",
         discussion: """
             Run it on a master. The file holds the identity's keys: keep it where only administrators can read it, and \
-            a copy on another machine. 'tern restore' makes a cluster of it.
+            a copy on another machine. 'tern restore' restores the cluster from it.
             """)
     @Argument(help: "The directory for the file.") var directory: String
-    @Option(help: "Remove older backups in that directory, but for this number. [default: all stay]") var keep: Int?
+    @Option(help: "Keep only this many backups in the directory. [default: all]") var keep: Int?
     @Option(help: "A master's address for clients of the store. [default: this master's]") var endpoint: String?
     @OptionGroup var machine: MachineServices
 

@@ -14,7 +14,7 @@ import Worker
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Say what is wrong with this machine and its cluster, and which command mends it.",
+        abstract: "Say what is wrong with this machine and its cluster, and which command fixes it.",
         discussion: """
             Exits with 1 when something is wrong. On a master it looks at the whole cluster, on a worker at this \
             machine, and where 'tern up' was run at the development cluster.

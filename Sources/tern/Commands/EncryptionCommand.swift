@@ -68,7 +68,7 @@ struct EncryptionCommand: ParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Count the stored values by resource and key, as they lie in the store.")
+            abstract: "Count the stored values by resource and key, as they are in the store.")
         @OptionGroup var place: Place
 
         func run() async throws {

@@ -23,7 +23,7 @@ struct KillCommand: ParsableCommand {
         commandName: "kill",
         abstract: "Kill every process of a host with SIGKILL; `tern start` brings it back with its data.")
     @OptionGroup var host: HostArgument
-    @Flag(help: "Cut its network first, so that its peers see silence instead of closed connections.")
+    @Flag(help: "Disconnect its network first, so that its peers see silence instead of closed connections.")
     var power = false
 
     func run() throws {
@@ -53,7 +53,7 @@ struct PauseCommand: ParsableCommand {
 }
 
 struct ResumeCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "resume", abstract: "Let a frozen host go on.")
+    static let configuration = CommandConfiguration(commandName: "resume", abstract: "Resume a paused host.")
     @OptionGroup var host: HostArgument
 
     func run() throws { try host.process().setFrozen(false) }
@@ -71,7 +71,7 @@ struct IsolateCommand: ParsableCommand {
 
 struct HealCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "heal", abstract: "Connect, thaw and start every host again.")
+        commandName: "heal", abstract: "Reconnect, resume and start every host.")
 
     func run() throws {
         try requireRoot("to act on hosts")

@@ -6,7 +6,7 @@ import Worker
 
 struct ImageCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "image", abstract: "Images on the workers.", subcommands: [Load.self, List.self])
+        commandName: "image", abstract: "Load and list images on the workers.", subcommands: [Load.self, List.self])
 
     struct Load: ParsableCommand {
         static let configuration = CommandConfiguration(

@@ -14,7 +14,7 @@ struct InitCommand: AsyncParsableCommand {
         commandName: "init",
         abstract: "Make this machine the first master of a cluster, and print how others join.",
         discussion: """
-            Repeat it on a master for new commands: those of masters are good for 2 hours, those of workers for 24. \
+            Repeat it on a master for new commands: those of masters are valid for 2 hours, those of workers for 24. \
             Flags of 'tern master' may follow after '--', as '-- --cluster-cidr 10.32.0.0/16'; other machines are \
             given those that they must share.
             """)
@@ -24,7 +24,7 @@ struct InitCommand: AsyncParsableCommand {
     @Option(help: "Addresses of further masters, 10.0.0.2,10.0.0.3: each gets a command of its own.")
     var masters: String?
     @Flag(help: "Also run a worker on this machine, for pods that tolerate masters.") var worker = false
-    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', between spaces.")
+    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
     @OptionGroup var names: ControlPlaneArguments
     @OptionGroup var machine: MachineServices

@@ -24,22 +24,24 @@ struct JoinCommand: AsyncParsableCommand {
     @Argument(help: "The masters: host:port,host:port,...") var servers: String
     @Option(help: "The token of the command.") var token: String?
     @Option(help: "A file with the token; -: standard input.") var tokenFile: String?
-    @Option(name: [.customLong("ca-hash"), .customLong("ca-cert-hash")], help: "The hash of the cluster's authority.")
+    @Option(
+        name: [.customLong("ca-hash"), .customLong("ca-cert-hash")],
+        help: "The hash of the cluster's certificate authority: sha256:...")
     var caHash: String
     @Option(help: "For a master: the key of the cluster's identity.") var identityKey: String?
-    @Option(help: "A file with this key; where it is the token's file, the key stands after the token.")
+    @Option(help: "A file with the identity key. If it is also the token's file, the key follows the token.")
     var identityKeyFile: String?
     @Option(help: "This machine's name in the cluster. [default: the machine's]") var name: String?
     @Option(help: "The address by which the other machines reach this one. [default: the machine's]")
     var advertiseAddress: String?
     @Flag(
         help: """
-            For a master that lost its data or its cluster, or that takes the place of one of its name that does not \
-            answer: data on this machine are set aside.
+            For a master that lost its data or its cluster, or that replaces an unreachable master of the same name. \
+            Data on this machine is moved aside.
             """)
     var replace = false
     @Flag(help: "For a master: also run a worker on this machine, for pods that tolerate masters.") var worker = false
-    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', between spaces.")
+    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
     @OptionGroup var machine: MachineServices
     @Argument(parsing: .postTerminator, help: "Flags of 'tern worker' or 'tern master'.") var flags: [String] = []

@@ -27,12 +27,13 @@ struct KVCommand: AsyncParsableCommand {
             away, new writes are on one disk with data: tern_raft_witness_counts in the leader's /metrics says so.
             """)
     @Option(help: "This member's name.") var name = "default"
-    @Option(help: "Where the data are kept. [default: <name>.tern]") var dataDir: String?
-    @Option(help: "The addresses for clients, with commas between; http on loopback, or with --insecure-clients.")
+    @Option(help: "The data directory. [default: <name>.tern]") var dataDir: String?
+    @Option(help: "The addresses for clients, comma-separated; http on loopback, or with --insecure-clients.")
     var listenClientUrls = "http://localhost:2379"
     @Flag(
         help: """
-            Serve clients over http outside loopback, too: whoever reaches such an address reads and changes all keys.
+            Serve clients over http outside loopback, too. Anyone who reaches such an address can read and change all \
+            keys.
             """)
     var insecureClients = false
     @Flag(inversion: .prefixedNo, help: "Serve etcd's JSON interface below /v3/ on the addresses for clients.")
@@ -46,31 +47,33 @@ struct KVCommand: AsyncParsableCommand {
         help: "The member of --initial-cluster that votes and keeps no keys; the same on every member. [default: none]")
     var initialWitness: String?
     @Option(help: "new or existing.") var initialClusterState = "new"
-    @Option(help: "Keeps clusters apart.") var initialClusterToken = "etcd-cluster"
-    @Option(help: "Certificate for clients.") var certFile: String?
-    @Option(help: "Key for clients.") var keyFile: String?
+    @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
+    var initialClusterToken = "etcd-cluster"
+    @Option(help: "The server certificate that clients see.") var certFile: String?
+    @Option(help: "The key of --cert-file.") var keyFile: String?
     @Option(help: "Authority of clients' certificates; with it they must show one.") var trustedCaFile: String?
     @Flag(help: "Clients must show a certificate.") var clientCertAuth = false
-    @Option(help: "Certificate for members.") var peerCertFile: String?
-    @Option(help: "Key for members.") var peerKeyFile: String?
+    @Option(help: "The certificate that other members see.") var peerCertFile: String?
+    @Option(help: "The key of --peer-cert-file.") var peerKeyFile: String?
     @Option(help: "Authority of members' certificates.") var peerTrustedCaFile: String?
     @Flag(help: "Members must show a certificate; they always do with TLS.") var peerClientCertAuth = false
-    @Option(help: "Common names, with commas between: members' certificates bear one of them. [default: any]")
+    @Option(help: "Common names, comma-separated: members' certificates must have one of them. [default: any]")
     var peerCertAllowedCn: String?
-    @Option(help: "Hosts, with commas between: members' certificates are good for one of them. [default: any]")
+    @Option(help: "Hosts, comma-separated: members' certificates are valid for one of them. [default: any]")
     var peerCertAllowedHostname: String?
     @Option(help: "Writes are refused above so many bytes of current state. 0: 2 GiB; below 0: never.")
     var quotaBackendBytes: Int64 = 0
     @Option(
-        help:
-            """
-            With less free on the data's disk, new writes are refused. 0: a twentieth, at most 256 MiB; below 0: never.
+        help: """
+            Writes are refused when the data's disk has fewer bytes free. 0: 5% of the disk, at most 256 MiB; below 0: \
+            never.
             """
     )
     var diskFreeBytesMin = 0
-    @Option(help: "How much history is kept unasked: a duration (1h30m), hours (8) or revisions; 0 keeps all.")
+    @Option(
+        help: "How much history automatic compaction keeps: a duration (1h30m), hours (8) or revisions; 0 keeps all.")
     var autoCompactionRetention = "0"
-    @Option(help: "What the retention is: periodic (time) or revision (a number of them).")
+    @Option(help: "The unit of the retention: periodic (time) or revision (a number of them).")
     var autoCompactionMode = "periodic"
     @Option(help: "Milliseconds between a leader's heartbeats; the same on every member. [default: 50]")
     var heartbeatInterval: Int?
@@ -80,7 +83,7 @@ struct KVCommand: AsyncParsableCommand {
             every member. [default: 150]
             """)
     var electionTimeout: Int?
-    @Option(help: "basic, or extensive: how long calls took as well.") var metrics = "basic"
+    @Option(help: "basic, or extensive, which adds the durations of calls.") var metrics = "basic"
     @Option(help: "Operations of a transaction, at most.") var maxTxnOps = EtcdConfiguration.operationsMax
     @Option(help: "Bytes of a request that writes, at most.") var maxRequestBytes = EtcdConfiguration.requestBytesMax
     @Option(help: "Calls of one connection at a time, at most.")
@@ -88,13 +91,13 @@ struct KVCommand: AsyncParsableCommand {
     @Option(help: "TLS1.2 or TLS1.3: older is refused, to clients and members. [default: TLS1.2]")
     var tlsMinVersion: String?
     @Option(help: "TLS1.2 or TLS1.3: newer is not offered. [default: TLS1.3]") var tlsMaxVersion: String?
-    @Option(help: "The suites of TLS 1.2, with commas between. [default: all with forward secrecy]")
+    @Option(help: "The suites of TLS 1.2, comma-separated. [default: all with forward secrecy]")
     var cipherSuites: String?
     @Flag(
         help: """
-            Answer linearizable reads without asking the others, while these have promised to elect nobody else. On \
-            every member or on none. Its price: right only while no member's clock runs a quarter faster than \
-            another's and none stands still, and a leader that was killed is missed for 0.15 s and more, not 0.02.
+            The leader answers linearizable reads alone while it holds a lease. Set it on every member or on none. \
+            Reads are correct only if no member's clock stops or runs 25% faster than another's. Failover takes 0.15 s \
+            or more instead of 0.02 s.
             """)
     var leaseReads = false
     @OptionGroup var log: LogArguments

@@ -36,7 +36,7 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "Show how far the replacement of each key is, and what is left to do.")
+            commandName: "status", abstract: "Show the progress of each key's replacement, and the remaining steps.")
         @OptionGroup var cluster: ClusterAccess
 
         func run() async throws {
@@ -85,10 +85,11 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "replace", abstract: "Make a new key, have it trusted everywhere, and let it sign.")
+            commandName: "replace", abstract: "Make a new key, distribute it to every machine, and sign with it.")
         @Argument(help: "cluster, store, front-proxy or service-accounts.") var key: ClusterKey
         @OptionGroup var cluster: ClusterAccess
-        @Option(help: "Seconds to wait for nodes after each step.") var timeout = 600
+        @Option(help: "How long to wait for nodes after each step: 10m, or seconds.")
+        var timeout = DurationArgument(seconds: 600)
 
         func run() async throws {
             let rollout = try KeyRollout(cluster)
@@ -96,7 +97,7 @@ struct KeysCommand: AsyncParsableCommand {
                 var files = try KeysCommand.files(rollout.directory, key)
                 let plan = KeyPlan(key, wanted: try files.facts(key))
                 try await rollout.settle(plan)
-                try await rollout.waitForNodes(plan, seconds: timeout)
+                try await rollout.waitForNodes(plan, seconds: timeout.seconds)
                 switch plan.wanted.stage {
                 case .settled:
                     say("1 of 3: a new key is trusted by")
@@ -116,10 +117,11 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Finish: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "finish", abstract: "End the trust in the old key, and with it whatever it signed.")
+            commandName: "finish", abstract: "Stop trusting the old key and everything that it signed.")
         @Argument(help: "cluster, store, front-proxy or service-accounts.") var key: ClusterKey
         @OptionGroup var cluster: ClusterAccess
-        @Option(help: "Seconds to wait for nodes.") var timeout = 600
+        @Option(help: "How long to wait for nodes: 10m, or seconds.")
+        var timeout = DurationArgument(seconds: 600)
 
         func run() async throws {
             let rollout = try KeyRollout(cluster)
@@ -129,7 +131,7 @@ struct KeysCommand: AsyncParsableCommand {
                 throw CommandFailure("the new key does not sign yet: 'tern keys replace \(key.rawValue)' first")
             }
             try await rollout.settle(plan)
-            try await rollout.waitForNodes(plan, seconds: timeout)
+            try await rollout.waitForNodes(plan, seconds: timeout.seconds)
             if plan.wanted.stage == .signing {
                 say("3 of 3: only the new key is trusted by")
                 try files.forgetOthers(key)

@@ -13,9 +13,9 @@ struct KubeconfigCommand: AsyncParsableCommand {
         commandName: "kubeconfig",
         abstract: "Print an administrator's kubeconfig, from the cluster's identity directory.",
         discussion: """
-            The bindings of its group are its rights: 'kubectl delete clusterrolebinding \(Administrators.group)' \
-            takes them from every kubeconfig of the usual group. Another --group needs a binding of its own. Nothing \
-            limits the group system:masters, which is for emergencies.
+            The kubeconfig has the rights of its group: 'kubectl delete clusterrolebinding \(Administrators.group)' \
+            revokes them for every kubeconfig of the default group. Another --group needs a binding of its own. \
+            Nothing limits the group system:masters, which is for emergencies.
             """)
     @Option(help: "The identity directory. [default: this master's]")
     var pkiDir: String?

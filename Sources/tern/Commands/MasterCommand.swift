@@ -39,7 +39,7 @@ struct MasterCommand: AsyncParsableCommand {
         commandName: "master", abstract: "Run a master: replicated store, API server, scheduler, controllers.")
     @Option(help: "This master's name, as in --initial-cluster.")
     var name: String
-    @Option(help: "Where the data are kept.")
+    @Option(help: "The data directory.")
     var dataDir: String
     @Option(
         help:
@@ -55,7 +55,7 @@ struct MasterCommand: AsyncParsableCommand {
     var initialCluster: String
     @Option(help: "new, or existing: this master joins, and never founds a cluster.")
     var initialClusterState = "new"
-    @Option(help: "Keeps clusters apart.")
+    @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "tern"
     @Option(help: "The address to listen on. [default: all]")
     var bindAddress: String?
@@ -89,10 +89,10 @@ struct MasterCommand: AsyncParsableCommand {
     var nodeCidrMaskSizeV6: Int?
     @OptionGroup var podNetwork: NetworkArguments
     @OptionGroup var podLimits: PodLimitArguments
-    @Option(help: "Seconds between looks at the nodes.")
-    var nodeMonitorPeriod = 1
-    @Option(help: "Seconds without a sign of life after which a node is not ready.")
-    var nodeMonitorGracePeriod = 8
+    @Option(help: "How often the nodes are checked: 5s, or seconds.")
+    var nodeMonitorPeriod = DurationArgument(seconds: 1)
+    @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
+    var nodeMonitorGracePeriod = DurationArgument(seconds: 8)
     @Option(help: "Seconds that pods tolerate a node that is not ready, unless they say otherwise.")
     var defaultNotReadyTolerationSeconds = 10
     @Option(help: "Seconds that pods tolerate a node that cannot be reached, unless they say otherwise.")
@@ -108,7 +108,7 @@ struct MasterCommand: AsyncParsableCommand {
         help: "Also run a worker on this machine, as a process of its own. Not under systemd: see 'tern init --worker'."
     )
     var worker = false
-    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', between spaces.")
+    @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
     @OptionGroup var admission: AdmissionArguments
     @OptionGroup var access: AccessArguments
@@ -208,8 +208,8 @@ struct MasterCommand: AsyncParsableCommand {
         podNetwork.tell(&configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
         configuration.podProcessesMax = podLimits.podMaxPids
-        configuration.nodeMonitorPeriodMilliseconds = Int64(nodeMonitorPeriod) * 1000
-        configuration.nodeMonitorGraceMilliseconds = Int64(nodeMonitorGracePeriod) * 1000
+        configuration.nodeMonitorPeriodMilliseconds = nodeMonitorPeriod.milliseconds
+        configuration.nodeMonitorGraceMilliseconds = nodeMonitorGracePeriod.milliseconds
         configuration.notReadyTolerationSeconds = Int64(defaultNotReadyTolerationSeconds)
         configuration.unreachableTolerationSeconds = Int64(defaultUnreachableTolerationSeconds)
         configuration.podSecurity = try podSecurity()

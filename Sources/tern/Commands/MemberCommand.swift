@@ -13,13 +13,13 @@ import Worker
 
 struct MemberCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "member", abstract: "Members of the replicated store.",
+        commandName: "member", abstract: "List, add, remove and recover members of the replicated store.",
         subcommands: [List.self, Transfer.self, Add.self, Remove.self, Promote.self, Recover.self, Certificate.self])
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "List the members: of this cluster, or as one that --endpoint names knows them.")
+            abstract: "List the members of this cluster, or of the one at --endpoint.")
         @OptionGroup var endpoint: OptionalEndpointArguments
 
         func run() async throws {
@@ -61,7 +61,7 @@ struct MemberCommand: ParsableCommand {
     struct Transfer: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "transfer", abstract: "Hand leadership to another master.")
-        @Argument(help: "The master that shall lead; without one the leader picks.")
+        @Argument(help: "The new leader. [default: the leader chooses]")
         var name: String?
 
         func run() async throws {
@@ -81,15 +81,18 @@ struct MemberCommand: ParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
-            abstract:
-                """
-                Add a member: it learns, and votes when it has caught up. Start it with --initial-cluster-state \
-                existing.
+            abstract: """
+                Add a member as a learner; it becomes a voter when it has caught up. Start it with \
+                --initial-cluster-state existing.
                 """
         )
         @Argument(help: "Where the others reach it: https://host:2380") var peerURL: String
-        @Flag(help: "It learns only, until it is promoted.") var learner = false
-        @Flag(help: "It votes and keeps no keys; one a cluster, beside two members with data.") var witness = false
+        @Flag(help: "The member stays a learner until 'tern member promote'.") var learner = false
+        @Flag(
+            help: """
+                The member votes and stores no keys. A cluster may have one witness, and needs two members with data \
+                for it.
+                """) var witness = false
         @OptionGroup var endpoint: EndpointArguments
 
         func run() async throws {
@@ -108,8 +111,8 @@ struct MemberCommand: ParsableCommand {
     }
 
     struct Remove: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a member for good.")
-        @Argument(help: "Its number, as 'etcdctl member list' or 'tern member list' show it.") var id: String
+        static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a member permanently.")
+        @Argument(help: "The member's ID, as 'tern member list' or 'etcdctl member list' shows it.") var id: String
         @OptionGroup var endpoint: EndpointArguments
 
         func run() async throws { _ = try await endpoint.ask("Cluster/MemberRemove", memberRequest(id)) }
@@ -139,8 +142,8 @@ struct MemberCommand: ParsableCommand {
     }
 
     struct Promote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "promote", abstract: "Let a learner vote.")
-        @Argument(help: "Its number.") var id: String
+        static let configuration = CommandConfiguration(commandName: "promote", abstract: "Make a learner a voter.")
+        @Argument(help: "The member's ID.") var id: String
         @OptionGroup var endpoint: EndpointArguments
 
         func run() async throws { _ = try await endpoint.ask("Cluster/MemberPromote", memberRequest(id)) }

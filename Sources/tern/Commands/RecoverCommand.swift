@@ -13,24 +13,22 @@ extension MemberCommand {
     struct Recover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "recover",
-            abstract: "Make a new cluster of one stopped member, when the majority is lost for good.",
+            abstract: "Make a new cluster of one stopped member, when the majority is permanently lost.",
             discussion: """
-                Everything in this member's data is kept. What the lost members had acknowledged and this one had not \
-                received is lost. The new cluster has another number, so that members of the old one that come back \
-                are strangers to it: empty their data and add them anew, a witness too. One that comes back with its \
-                data stops as soon as it reaches this member; where it does not reach it, members of the old cluster \
-                that are a majority serve clients beside the new one. So stop those that still run, and see that \
-                nobody starts them. Nothing is done while one of their addresses answers. The old data stays beside \
-                the new.
+                Everything in this member's data is kept. Writes that this member had not received are lost. The new \
+                cluster has another ID and refuses members of the old one: empty their data and add them again, a \
+                witness too. An old member stops as soon as it reaches this one. A majority of old members that cannot \
+                reach it would serve clients as a second cluster, so stop them and keep them stopped. The command \
+                refuses to run while one of their addresses answers. The old data stays beside the new.
                 """)
         @Option(help: "The data directory; of a master: its folder 'store'.") var dataDir: String
         @Option(help: "This member's name.") var name = "default"
         @Option(help: "The token that it is started with; needed only where two members have one name.")
         var initialClusterToken = "etcd-cluster"
         @Option(help: "How far the new revision is above the old one.") var bumpRevision: Int64 = 1_000_000_000
-        @Flag(help: "Do it although other members' addresses answer: something else listens there.")
+        @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
         var thoughOthersAnswer = false
-        @Flag(help: "Do it. Without this, only say what would happen.") var acceptDataLoss = false
+        @Flag(help: "Recover. Without this flag the command only prints what would happen.") var acceptDataLoss = false
 
         func run() async throws {
             let plan = try plan()

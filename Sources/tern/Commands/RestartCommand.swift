@@ -10,16 +10,17 @@ import Worker
 struct RestartCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restart",
-        abstract: "End the program of a host in order and start it again; returns when the host is ready.",
+        abstract: "Stop the program of a host gracefully and start it again; returns when the host is ready.",
         discussion: "Containers keep running. A program that was replaced since then starts in its new version.")
     @OptionGroup var host: HostArgument
-    @Option(help: "Seconds to wait until the host is ready.") var timeout = 60
+    @Option(help: "How long to wait until the host is ready: 2m, or seconds.")
+    var timeout = DurationArgument(seconds: 60)
 
     func run() async throws {
         let process = try host.process()
         guard let old = process.programPid else { throw CommandFailure("\(process.host.name) does not run") }
         try process.layout.enterNetwork()
-        let deadline = monotonicMilliseconds() + timeout * 1000
+        let deadline = monotonicMilliseconds() + timeout.seconds * 1000
         let began = NodeReadiness.now
         guard kill(old, SIGTERM) == 0 else { throw CommandFailure("\(process.host.name) cannot be stopped") }
         var new: pid_t?

@@ -11,9 +11,9 @@ struct SimCommand: ParsableCommand {
     var count: UInt64 = 1
     @Option(help: "Steps of each run.")
     var steps = Simulation.stepsDefault
-    @Option(help: "Which worlds are drawn: mixed, storm, fog, rot or siege.")
+    @Option(help: "The mix of faults: mixed, storm, fog, rot or siege.")
     var weather = Weather.mixed
-    @Flag(help: "Print what happened, message by message, when a promise was broken.")
+    @Flag(help: "Print every message of a run that violates an invariant.")
     var trace = false
 
     func run() throws {

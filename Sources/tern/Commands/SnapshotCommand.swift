@@ -11,12 +11,12 @@ import Worker
 
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "snapshot", abstract: "Save, look into and restore the replicated store.",
+        commandName: "snapshot", abstract: "Save, inspect and restore snapshots of the replicated store.",
         subcommands: [Save.self, Restore.self, Inspect.self])
 
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "save", abstract: "Save a running member, or a data directory that nobody uses.")
+            commandName: "save", abstract: "Save a running member, or the data directory of a stopped one.")
         @Argument(help: "The file to write.") var file: String
         @OptionGroup var endpoint: EndpointArguments
         @Option(help: "Instead of an endpoint: the data directory of a stopped member.") var dataDir: String?
@@ -46,7 +46,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             discussion: """
                 Every member of the new cluster is restored from the same file with the same flags but for its own \
                 name and directory. Members of the old cluster cannot talk to the new one. Its revision is far above \
-                the old one's, and everything before it is compacted, so that watchers read anew.
+                the old one's, and everything before it is compacted, so that watchers list again.
                 """)
         @Argument(help: "The snapshot: of tern, or of etcd.") var file: String
         @Option(help: "The directory to make.") var dataDir: String
@@ -54,7 +54,7 @@ struct SnapshotCommand: AsyncParsableCommand {
         @Option(help: "The keys as they were at this revision.") var revision: Int64?
         @Option(help: "The keys as they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at:
             String?
-        @Flag(help: "Do not ask for a digest behind the file: it is a copied database.") var skipHashCheck = false
+        @Flag(help: "Accept a file without a trailing checksum, such as a copied database.") var skipHashCheck = false
 
         func run() async throws {
             let contents = try SnapshotContents(path: file, target: try target(), isChecked: !skipHashCheck)
@@ -72,9 +72,9 @@ struct SnapshotCommand: AsyncParsableCommand {
 
     struct Inspect: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "inspect", abstract: "Say what is in a snapshot, and whether it is whole.")
+            commandName: "inspect", abstract: "Show what a snapshot contains, and whether it is intact.")
         @Argument(help: "The snapshot.") var file: String
-        @Flag(help: "Do not ask for a digest behind the file.") var skipHashCheck = false
+        @Flag(help: "Accept a file without a trailing checksum.") var skipHashCheck = false
         @Flag(help: "List the keys.") var keys = false
 
         func run() async throws {

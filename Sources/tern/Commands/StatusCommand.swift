@@ -184,7 +184,7 @@ struct StatusCommand: AsyncParsableCommand {
 
 struct LeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leader", abstract: "Print the host that leads; exit 1 when nobody does.")
+        commandName: "leader", abstract: "Print the leader's name; exit with 1 if there is no leader.")
 
     func run() async throws {
         guard let leader = try await MastersReport.current().leader else {

@@ -7,16 +7,18 @@ import Worker
 
 struct StopCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "stop", abstract: "Stop the cluster's services on this machine, with all containers.",
+        commandName: "stop", abstract: "Stop Tern's services and containers on this machine.",
         discussion: """
             Data and settings stay: a start of the machine, or 'systemctl start tern-master tern-worker', starts \
-            everything again. 'systemctl stop tern-worker' alone leaves the containers running.
+            everything again. 'systemctl stop tern-worker' alone leaves the containers running. Containers of a \
+            runtime that --container-runtime-endpoint names keep running: stop them there.
             """)
-    @Option(help: "Seconds that containers have between SIGTERM and SIGKILL.") var grace = 10
+    @Option(help: "How long containers have between SIGTERM and SIGKILL: 30s, or seconds.")
+    var grace = DurationArgument(seconds: 10)
     @OptionGroup var machine: MachineServices
 
     func validate() throws {
-        guard (0...3600).contains(grace) else { throw ValidationError("--grace must be 0 to 3600") }
+        guard (0...3600).contains(grace.seconds) else { throw ValidationError("--grace must be 0 to 3600 seconds") }
     }
 
     func run() throws {
@@ -41,7 +43,7 @@ struct StopCommand: ParsableCommand {
         }
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
-        let left = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace)
+        let left = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace.seconds)
         // Whatever else the service started, such as a process that holds its sockets for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])

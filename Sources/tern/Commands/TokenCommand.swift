@@ -9,16 +9,16 @@ import Worker
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Tokens with which workers join the cluster.",
+        commandName: "token", abstract: "Create, list and delete the tokens with which machines join.",
         subcommands: [Create.self, List.self, Delete.self])
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Make a token and print how a machine joins with it.")
         @OptionGroup var cluster: ClusterAccess
-        @Option(help: "How long it is good for: 30m, 24h, 7d; 0: for ever. [default: 24h, for masters 2h]")
+        @Option(help: "How long it is valid: 30m, 24h, 7d; 0: no expiry. [default: 24h, for masters 2h]")
         var ttl: String?
-        @Option(help: "What it is for.")
+        @Option(help: "A description of the token.")
         var description = ""
         @Flag(help: "Print the token alone.")
         var quiet = false
@@ -87,7 +87,7 @@ struct TokenCommand: AsyncParsableCommand {
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete tokens.")
         @OptionGroup var cluster: ClusterAccess
-        @Argument(help: "Tokens, or the part before the point.")
+        @Argument(help: "Tokens, or their IDs: the part before the dot.")
         var tokens: [String]
 
         func run() async throws {

@@ -25,7 +25,7 @@ struct UndeleteCommand: AsyncParsableCommand {
     @Argument(help: "namespace/NAME with all in it, or TYPE/NAME ..., TYPE NAME ..., TYPE.") var objects: [String]
     @Option(name: .shortAndLong, help: "The namespace of the objects.") var namespace = "default"
     @Option(help: "As they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
-    @Option(help: "As they were so long ago: 90s, 5m, 2h.") var ago: String?
+    @Option(help: "As they were this long ago: 90s, 5m, 2h.") var ago: String?
     @Option(help: "As they were at this revision.") var revision: Int64?
     @Option(help: "A file of 'tern backup' or 'tern snapshot save' in place of the running store.") var from: String?
     @Flag(help: "Show what would come back, and change nothing.") var dryRun = false

@@ -12,8 +12,8 @@ struct UpCommand: AsyncParsableCommand {
             The cluster belongs to the current directory, where its files are in .tern. Inside a clone of the \
             repository 'make up' builds the program first. Missing packages are installed with apt-get.
             """)
-    @Option(help: "Seconds to wait until every host is ready.")
-    var timeout = 120
+    @Option(help: "How long to wait until every host is ready: 2m, or seconds.")
+    var timeout = DurationArgument(seconds: 120)
     @Option(
         help: "The cluster's address families, the primary one first: IPv4, IPv6 or both. [default: as before, or IPv4]"
     )
@@ -23,7 +23,7 @@ struct UpCommand: AsyncParsableCommand {
         help: "Masters are nodes too, with the taint of masters. [default: as before, at first no]")
     var masterWorkers: Bool?
     @Option(
-        parsing: .unconditional, help: "Flags of 'tern worker' for the workers, between spaces. [default: as before]")
+        parsing: .unconditional, help: "Flags of 'tern worker' for the workers, space-separated. [default: as before]")
     var workerOptions: String?
 
     /// The option, else the variable `TERN_IP_FAMILIES`.
@@ -54,14 +54,14 @@ struct UpCommand: AsyncParsableCommand {
         try InstalledTools(layout: layout).ensure(report)
         let port = try cluster.up(report)
         let readiness = Readiness(layout: layout, port: port)
-        try await readiness.waitForMasters(seconds: timeout)
+        try await readiness.waitForMasters(seconds: timeout.seconds)
         report("Masters ready")
         try prepareImages(layout)
         try await loadImages(layout)
         report("Images loaded")
         // Nodes that wait for the network of another program get ready when it is installed.
         let hasNetwork = !layout.workerOptions.joined(separator: "=").contains("--overlay=none")
-        if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: wallBegan, seconds: timeout) }
+        if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: wallBegan, seconds: timeout.seconds) }
         let client = try readiness.client()
         try await Administrator.admit(client)
         await client.shutdown()
@@ -95,7 +95,7 @@ struct UpCommand: AsyncParsableCommand {
             let marker = "\(layout.data(host))/images-loaded-\(ClusterImages.recipe)"
             if Files.exists(marker) { continue }
             let images = HostImages(layout: layout, host: host)
-            try await images.waitForRuntime(seconds: timeout)
+            try await images.waitForRuntime(seconds: timeout.seconds)
             for name in Files.names(in: "\(layout.root)/images") where name.hasSuffix(".tar") {
                 try images.run(["import", "\(layout.root)/images/\(name)"])
             }

@@ -16,10 +16,11 @@ struct UpgradeCommand: ParsableCommand {
 
     struct Plan: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "plan", abstract: "Show the order of the members, the commands, and what forbids them now.",
+            commandName: "plan",
+            abstract: "Show the order of the members, their commands, and problems that block the upgrade.",
             discussion: """
                 Install the new package on a master first, which restarts nothing, and run this there. It looks at the \
-                whole cluster and changes nothing. Exits with 1 while a problem forbids the next step.
+                whole cluster and changes nothing. Exits with 1 while a problem blocks the next step.
                 """)
         @Option(help: "A cluster's identity directory. [default: this master's, or the development cluster's]")
         var pkiDir: String?

@@ -12,14 +12,14 @@ import Worker
 struct WorkerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker", abstract: "Run a worker: kubelet, proxy, overlay network, DNS.")
-    @Option(help: "The node's name; capital letters become small ones.")
+    @Option(help: "The node's name; it is converted to lower case.")
     var name: String
-    @Option(help: "Where the data are kept; certificates in its folder pki.")
+    @Option(help: "The data directory; certificates in its folder pki.")
     var dataDir: String
     @Option(
         help: """
-            A KubeletConfiguration in YAML or JSON; flags win over its fields. What has no counterpart here is told at \
-            the start.
+            A KubeletConfiguration in YAML or JSON; flags override its fields. Fields without effect are logged at the \
+            start.
             """
     )
     var config: String?
@@ -37,11 +37,13 @@ struct WorkerCommand: AsyncParsableCommand {
     var token: String?
     @Option(help: "A file with this token, which other users of the machine then do not see.")
     var tokenFile: String?
-    @Option(help: "With --token: sha256:<hash of the cluster authority's certificate>, as tern token create prints it.")
+    @Option(
+        name: [.customLong("ca-cert-hash"), .customLong("ca-hash")],
+        help: "With --token: sha256:<hash of the cluster authority's certificate>, as tern token create prints it.")
     var caCertHash: String?
-    @Flag(help: "Ask for the certificates, then end.")
+    @Flag(help: "Request the node's certificates, then exit.")
     var joinOnly = false
-    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Replace certificates before they end.")
+    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Replace certificates before they expire.")
     var rotateCertificates = true
     @Option(
         help:
@@ -61,7 +63,11 @@ struct WorkerCommand: AsyncParsableCommand {
     var clusterDomain = "cluster.local"
     @Option(help: "The range of pod addresses, or one of each family, A,B.")
     var clusterCidr = "10.244.0.0/16"
-    @Option(help: "Kernel parameters that pods may set beside the safe ones: net.ipv6.conf.all.disable_ipv6,net.core.*")
+    @Option(
+        help: """
+            Kernel parameters that pods may set in addition to the safe ones: \
+            net.ipv6.conf.all.disable_ipv6,net.core.*
+            """)
     var allowedUnsafeSysctls: String?
     @OptionGroup var podNetwork: NetworkArguments
     @Option(
@@ -71,7 +77,7 @@ struct WorkerCommand: AsyncParsableCommand {
             """
     )
     var overlayVni: UInt32?
-    @Option(help: "Addresses that nodes' packets get on the way, where a router translates them: A,B or ranges.")
+    @Option(help: "Source addresses of other nodes' packets, if a router translates them (NAT): A,B or ranges.")
     var overlaySources = ""
     @Flag(
         inversion: .prefixedNo,
@@ -82,21 +88,20 @@ struct WorkerCommand: AsyncParsableCommand {
             """
     )
     var announceLoadBalancers = true
-    @Option(help: "Seconds after which the node's lease ends.")
+    @Option(help: "Seconds after which the node's lease expires.")
     var nodeLeaseDurationSeconds = 8
     @Option(
-        help:
-            """
-            Memory and disk that stay free, or pods are evicted: memory.available<100Mi,nodefs.available<10%,... What \
-            is not named has no threshold.
+        help: """
+            Memory and disk that stay free, or pods are evicted: memory.available<100Mi,nodefs.available<10%,... \
+            Signals that are not named have no threshold.
             """
     )
     var evictionHard: String?
-    @Option(help: "static gives containers of Guaranteed pods processors of their own where they ask for whole ones.")
+    @Option(help: "none, or static: containers of Guaranteed pods that request whole CPUs get exclusive ones.")
     var cpuManagerPolicy = "none"
     @Option(
         help: """
-            Processors that no container gets for itself, for example 0,2-3; without it static takes as many as \
+            CPUs that no container gets exclusively, for example 0,2-3; without it static takes as many as \
             --system-reserved and --kube-reserved say.
             """
     )
@@ -111,13 +116,13 @@ struct WorkerCommand: AsyncParsableCommand {
         help:
             "How long the machine's shutdown may wait for pods to end, for example 60s; needs systemd. 0s: not at all.")
     var shutdownGracePeriod = "0s"
-    @Option(help: "The last part of that time, which is for critical pods.")
+    @Option(help: "The part of --shutdown-grace-period that is reserved for critical pods.")
     var shutdownGracePeriodCriticalPods = "0s"
     @Option(help: "Which programs know the credentials of registries: a CredentialProviderConfig in YAML or JSON.")
     var imageCredentialProviderConfig: String?
-    @Option(help: "The folder of those programs.")
+    @Option(help: "The directory of the credential providers.")
     var imageCredentialProviderBinDir: String?
-    @Option(help: "Taints with which a new node begins: key=value:effect,...")
+    @Option(help: "Taints that a new node registers with: key=value:effect,...")
     var registerWithTaints: String?
     @Option(help: "A folder with manifests of static pods, which run without the masters, or one manifest.")
     var podManifestPath: String?
@@ -125,7 +130,7 @@ struct WorkerCommand: AsyncParsableCommand {
     var manifestUrl: String?
     @Flag(
         inversion: .prefixedNo,
-        help: "Make this machine's firewalls accept packets of pods, by their own commands."
+        help: "Add rules to this machine's firewalls so that they accept the pods' traffic."
     )
     var openFirewall = false
     @OptionGroup var tls: TLSArguments

@@ -12,9 +12,10 @@ struct EndpointArguments: ParsableArguments {
     @Option(help: "A member's address for clients. [default: this machine's master, otherwise http://127.0.0.1:2379]")
     var endpoint: String?
     @Option(help: "Authority of the member's certificate.") var cacert: String?
-    @Option(help: "Certificate to show.") var cert: String?
-    @Option(help: "Its key.") var key: String?
-    @Option(help: "For a master, in place of the three: its identity directory (<data-dir>/pki).") var pkiDir: String?
+    @Option(help: "The client certificate.") var cert: String?
+    @Option(help: "The key of --cert.") var key: String?
+    @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")
+    var pkiDir: String?
 
     /// The file gets its name when it is complete.
     func saveSnapshot(to file: String) async throws {
@@ -64,9 +65,10 @@ struct EndpointArguments: ParsableArguments {
 struct OptionalEndpointArguments: ParsableArguments {
     @Option(help: "A member's address for clients.") var endpoint: String?
     @Option(help: "Authority of the member's certificate.") var cacert: String?
-    @Option(help: "Certificate to show.") var cert: String?
-    @Option(help: "Its key.") var key: String?
-    @Option(help: "For a master, in place of the three: its identity directory (<data-dir>/pki).") var pkiDir: String?
+    @Option(help: "The client certificate.") var cert: String?
+    @Option(help: "The key of --cert.") var key: String?
+    @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")
+    var pkiDir: String?
 
     var named: EndpointArguments? {
         guard let endpoint else { return nil }

@@ -9,7 +9,7 @@ struct MachineServices: ParsableArguments {
     static let usualDataDirectory = "/var/lib/tern"
     static let usualSettingsDirectory = "/etc/tern"
     private static let startSecondsMax = 120
-    @Option(help: "Where the data are kept.") var dataDir = MachineServices.usualDataDirectory
+    @Option(help: "The data directory.") var dataDir = MachineServices.usualDataDirectory
     @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices.usualSettingsDirectory
 
     func file(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }

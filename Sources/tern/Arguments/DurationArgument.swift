@@ -1,0 +1,21 @@
+// The value of a flag that is a length of time: as Kubernetes writes it (`40s`, `1m30s`, `500ms`), or whole seconds.
+import API
+import ArgumentParser
+
+struct DurationArgument: ExpressibleByArgument {
+    let milliseconds: Int64
+
+    init(seconds: Int32) { milliseconds = Int64(seconds) * 1000 }
+
+    init?(argument: String) {
+        guard let parsed = GoDuration.milliseconds(Int64(argument) == nil ? argument : argument + "s") else {
+            return nil
+        }
+        milliseconds = parsed
+    }
+
+    /// Rounded up, so that a short time does not become none.
+    var seconds: Int { Int((Double(milliseconds) / 1000).rounded(.up)) }
+
+    var defaultValueDescription: String { "\(seconds)s" }
+}
