@@ -1,4 +1,4 @@
-// The TLS side of a caller: which authorities it trusts, which identity it shows, which name it expects.
+// The TLS settings of a client: the authorities that it trusts, its certificate, and the server name that it expects.
 // One object serves all connections of a client and can be replaced at run time (a rotated certificate).
 // It must never connect without verification unless the caller asked for that by name.
 import NIOCore
@@ -51,7 +51,8 @@ package final class ClientTLS: Sendable {
     package func replace(trustRootsPEM: String) throws(PKIError) {
         let read = try readTrustRoots(trustRootsPEM)
         roots.withLock { $0 = .certificates(read) }
-        try replace(identity: current.withLock { $0.identity })
+        _ = try make(current.withLock { $0.identity }, alpn)
+        current.withLock { $0 = Current(identity: $0.identity, contexts: [:], changes: $0.changes + 1) }
     }
 
     /// The handler for a new connection to `host`; an address is verified against the certificate's IP names.
@@ -65,11 +66,13 @@ package final class ClientTLS: Sendable {
         }
     }
 
+    /// The context is made outside the lock. It is cached only if no rotation happened meanwhile: otherwise all later
+    /// connections would show the old certificate.
     private func context(_ alpn: [String]) throws(PKIError) -> NIOSSLContext {
-        let (known, identity) = current.withLock { ($0.contexts[alpn], $0.identity) }
+        let (known, identity, changes) = current.withLock { ($0.contexts[alpn], $0.identity, $0.changes) }
         if let known { return known }
         let made = try make(identity, alpn)
-        current.withLock { $0.contexts[alpn] = made }
+        current.withLock { if $0.changes == changes { $0.contexts[alpn] = made } }
         return made
     }
 

@@ -121,4 +121,23 @@ struct ExpiredCertificateTests {
             await client.shutdown()
         }
     }
+
+    @Test func `a connection that begins during a rotation does not bring the old certificate back`() async throws {
+        let pki = TestPKI.shared
+        let (old, new) = (
+            try TLSIdentity(pki.client), try TLSIdentity(pki.ca.issue(CertificateSpec(commonName: "bob")))
+        )
+        try await withServer(tls: try pki.serverTLS(), service: Self.who) { port in
+            let tls = try pki.clientTLS(identity: pki.client)
+            for _ in 0..<50 {
+                try tls.replace(identity: old)
+                async let rotation: Void = tls.replace(identity: new)
+                _ = try tls.makeHandler(host: "127.0.0.1")
+                try await rotation
+                let client = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: testGroup)
+                #expect(try await Self.call(client, port, http1: false).user == "bob")
+                await client.shutdown()
+            }
+        }
+    }
 }
