@@ -14,6 +14,7 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
 
     /// cri-dockerd passes on Docker's words, without the code.
     package var isNotFound: Bool { code == 5 || (code == 2 && message.contains("No such container")) }
+    package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }
     package var description: String { message }
     /// As upstream prints it in events.

@@ -152,7 +152,7 @@ struct ClientTests {
             _ = try await client.send(HTTPClientRequest(method: "GET", endpoint: endpoint(1), target: "/"))
             Issue.record("port 1 answered")
         } catch {
-            guard case .connect = error else { Issue.record("\(error)"); return }
+            guard case .connect(_, errno: ECONNREFUSED) = error else { Issue.record("\(error)"); return }
         }
         let other = try CertificateAuthority.make(commonName: "other").issue(
             CertificateSpec(commonName: "x", ipAddresses: ["127.0.0.1"]))

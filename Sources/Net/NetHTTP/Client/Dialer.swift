@@ -61,7 +61,8 @@ struct Dialer: Sendable {
             switch result {
             case .failure(let error):
                 handshake.fail(error)
-                completion(.failure(.connect("\(key.endpoint.unixPath ?? key.endpoint.authority): \(brief(error))")))
+                let target = key.endpoint.unixPath ?? key.endpoint.authority
+                completion(.failure(.connect("\(target): \(brief(error))", errno: errnoCode(of: error))))
             case .success(let channel):
                 SocketKeepAlive.enable(on: channel)
                 finish(channel, handshake, key, completion)
@@ -139,8 +140,8 @@ struct Dialer: Sendable {
             case .success: completion(.success(channel))
             case .failure(let error):
                 channel.close(promise: nil)
-                if case .some(.connect(let why)) = error as? HTTPClientError {
-                    return completion(.failure(.connect(why)))
+                if let failure = error as? HTTPClientError, case .connect = failure {
+                    return completion(.failure(failure))
                 }
                 completion(.failure(.tls("\(key.endpoint.authority): \(brief(error))")))
             }
@@ -156,6 +157,12 @@ func brief(_ error: any Error) -> String {
     }
     if let io = error as? IOError { return io.description }
     return "\(error)"
+}
+
+/// The system's error behind a failed connection; of several addresses, that of the first.
+private func errnoCode(of error: any Error) -> Int32? {
+    let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+    return (cause as? IOError)?.errnoCode
 }
 
 /// Waits for a TLS handshake of the client and installs what comes behind it. A failure fails the whole dial.

@@ -88,7 +88,9 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     private func report(_ why: String) {
         let failed = done
         done = nil
-        failed?(.failure(.connect("\(target): \(why)")))
+        // A relay reports its own failure to connect only as text.
+        let code = why.firstMatch(of: #/errno: (\d+)/#).flatMap { Int32($0.1) }
+        failed?(.failure(.connect("\(target): \(why)", errno: code)))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -5,8 +5,8 @@ import NetPKI
 
 /// Why a call failed. `.closed` means that the server may have seen the request; `.connect` and `.tls` that it has not.
 package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
-    /// No connection could be made (refused, unreachable, unknown name).
-    case connect(String)
+    /// No connection could be made (refused, unreachable, unknown name). `errno` is the system's error, if there is one.
+    case connect(String, errno: Int32? = nil)
     case tls(String)
     /// The deadline passed.
     case timeout(String)
@@ -25,7 +25,7 @@ package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .connect(let why): "connect: \(why)"
+        case .connect(let why, _): "connect: \(why)"
         case .tls(let why): "TLS: \(why)"
         case .timeout(let what): "timeout: \(what)"
         case .closed(let why): "connection closed: \(why)"

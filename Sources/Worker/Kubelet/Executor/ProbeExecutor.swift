@@ -1,6 +1,6 @@
-// Runs one try of a probe: a command in the container, an HTTP GET, a TCP connection or a gRPC health check.
-// `ProbeState` decides what several tries amount to. Certificates are not verified, as upstream. It must always end
-// within its time limit.
+// Runs one try of a probe or of a lifecycle hook: a command in the container, an HTTP GET, a TCP connection, a gRPC
+// health check or a sleep. `ProbeState` combines the results of several tries. As in Kubernetes, certificates are not
+// verified. A probe must end within its time limit; a hook has none, and its caller cancels it.
 import API
 import CRI
 import Glibc
@@ -18,7 +18,7 @@ package struct ProbeResult: Sendable, Equatable {
     package enum Verdict: Sendable {
         case success
         case failure
-        /// A success that an event tells of.
+        /// A success that is reported in an event.
         case warning
         /// The probe could not run, which says nothing about the container.
         case unknown
@@ -55,12 +55,12 @@ package struct ProbeExecutor: Sendable {
 
     package func shutdown() async { await http.shutdown() }
 
+    /// `timeoutSeconds`: 0 for a hook, which has no time limit.
     package func run(
         _ action: ProbeAction, container: JSON, id: String, ip: String, timeoutSeconds: Int64
     ) async
         -> ProbeResult
     {
-        // Hooks have no limit of their own.
         let seconds = timeoutSeconds > 0 ? timeoutSeconds : RuntimeClient.unlimitedSeconds
         switch action {
         case .exec(let command): return await exec(command, id, timeoutSeconds)
@@ -89,7 +89,7 @@ package struct ProbeExecutor: Sendable {
             let output = String(decoding: (result.stdout + result.stderr).prefix(Self.messageBytesMax), as: UTF8.self)
             return ProbeResult(verdict: result.exitCode == 0 ? .success : .failure, message: output)
         } catch {
-            guard error.code == 4 else { return .unknown(error.rpcDescription) }
+            guard error.isDeadlineExceeded else { return .unknown(error.rpcDescription) }
             let text = command.joined(separator: " ")
             return .failure("command timed out: \"\(text)\" timed out after \(timeoutSeconds)s")
         }
@@ -101,7 +101,7 @@ package struct ProbeExecutor: Sendable {
             try await http.connectRaw(endpoint, timeout: .seconds(seconds)).close()
             return .success
         } catch {
-            return .failure("dial tcp \(Self.place(host, port)): \(error.reason)")
+            return .failure("dial tcp \(Self.authority(host, port)): \(error.reason)")
         }
     }
 
@@ -157,7 +157,7 @@ package struct ProbeExecutor: Sendable {
         do throws(HTTPClientError) {
             while text.count < messageBytesMax, let chunk = try await body.next() { text += chunk.readableBytesView }
         } catch {
-            // The status has been heard; the body may stay incomplete.
+            // The status has arrived; the body may stay incomplete.
             return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
         }
         return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
@@ -181,7 +181,7 @@ package struct ProbeExecutor: Sendable {
         } catch { return nil }
     }
 
-    private static func place(_ host: String, _ port: Int) -> String {
+    private static func authority(_ host: String, _ port: Int) -> String {
         host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 
@@ -190,7 +190,7 @@ package struct ProbeExecutor: Sendable {
         let why =
             error.isTimeout
             ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-            : "dial tcp \(place(endpoint.host, endpoint.port)): \(error.reason)"
+            : "dial tcp \(authority(endpoint.host, endpoint.port)): \(error.reason)"
         return "Get \"\(url)\": \(why)"
     }
 
@@ -206,8 +206,9 @@ package struct ProbeExecutor: Sendable {
             var reader = ProtobufReader(bytes)
             var status: Int64 = 0
             while try reader.next() { if reader.field == 1 { status = try reader.int64() } }
-            let name = status == 2 ? "NOT_SERVING" : "UNKNOWN"
-            result = status == 1 ? .success : .failure("service unhealthy (responded with \"\(name)\")")
+            let (serving, notServing): (Int64, Int64) = (1, 2)
+            let name = status == notServing ? "NOT_SERVING" : "UNKNOWN"
+            result = status == serving ? .success : .failure("service unhealthy (responded with \"\(name)\")")
         } catch {
             result = .failure("error: rpc failed: \(error)")
         }
@@ -218,12 +219,12 @@ package struct ProbeExecutor: Sendable {
 
 extension HTTPClientError {
     var isTimeout: Bool { if case .timeout = self { true } else { false } }
-    /// Without this module's own prefix.
+    /// The cause in the words of Go's network library, which Kubernetes shows in events.
     var reason: String {
         switch self {
-        case .connect(let why) where why.contains("errno: \(ECONNREFUSED)"): "connect: connection refused"
-        case .connect(let why) where why.contains("errno: \(EHOSTUNREACH)"): "connect: no route to host"
-        case .connect(let why), .tls(let why), .closed(let why), .malformed(let why): why
+        case .connect(_, errno: ECONNREFUSED): "connect: connection refused"
+        case .connect(_, errno: EHOSTUNREACH): "connect: no route to host"
+        case .connect(let why, _), .tls(let why), .closed(let why), .malformed(let why): why
         case .timeout: "i/o timeout"
         default: description
         }

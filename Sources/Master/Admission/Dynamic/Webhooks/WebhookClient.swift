@@ -2,6 +2,7 @@
 // certificate with the authorities of the configuration, or with the machine's if it names none. Messages follow those
 // of upstream's client.
 import API
+import Glibc
 import KVCore
 import Kinds
 import Logging
@@ -63,9 +64,9 @@ package final class WebhookClient: Sendable {
     private static func text(_ error: HTTPClientError, _ endpoint: HTTPEndpoint) -> String {
         switch error {
         case .timeout: "context deadline exceeded"
-        case .connect(let why) where why.contains("errno: 111"):
+        case .connect(_, errno: ECONNREFUSED):
             "dial tcp \(endpoint.host):\(endpoint.port): connect: connection refused"
-        case .connect(let why): "dial tcp: \(why)"
+        case .connect(let why, _): "dial tcp: \(why)"
         case .tls(let why): "tls: \(why)"
         case .closed: "EOF"
         default: error.description
