@@ -53,9 +53,7 @@ package struct ServerSideApply: Sendable {
         } catch {
             throw Status.badRequest("failed to create typed patch object \(place): \(error.message)")
         }
-        let unknown = found.unknownFields.map { text in
-            ".\(text.dropFirst("unknown field \"".count).dropLast()): field not declared in schema"
-        }
+        let unknown = found.unknownPaths.map { ".\($0): field not declared in schema" }
         let problems = unknown.isEmpty ? fields.duplicates(found.object, type, nil) : unknown
         if problems.isEmpty { return found.object }
         throw Status.badRequest(

@@ -11,13 +11,11 @@ extension SchemaTable {
         if let type = type(named: ObjectNormalizer.metadataType) {
             let checked = try check(tree["metadata"] ?? [:], as: type)
             object["metadata"] = checked.object
-            let prefix = "unknown field \""
-            unknown = checked.unknownFields.map { "\(prefix)metadata.\($0.dropFirst(prefix.count))" }
+            unknown = checked.unknownPaths.map { "metadata.\($0)" }
         }
         var normalizer = ObjectNormalizer(self, fillsDefaults: fillsDefaults)
         object = normalizer.normalize(object, custom.schema)
-        unknown += normalizer.unknown.map { "unknown field \(Go.quote($0))" }
-        return CheckedObject(object: object, unknownFields: unknown)
+        return CheckedObject(object: object, unknownPaths: unknown + normalizer.unknown)
     }
 }
 

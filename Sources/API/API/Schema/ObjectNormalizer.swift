@@ -114,7 +114,7 @@ package struct ObjectNormalizer {
         do throws(DecodeError) {
             let checked = try table.check(member.value, as: type)
             let prefix = place.joined() + ".metadata."
-            unknown += checked.unknownFields.map { prefix + $0.dropFirst("unknown field \"".count).dropLast() }
+            unknown += checked.unknownPaths.map { prefix + $0 }
             return .init(key: member.key, value: checked.object)
         } catch {
             // Validation reports the fault.

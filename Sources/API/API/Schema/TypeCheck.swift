@@ -14,14 +14,17 @@ package struct DecodeError: Error, Sendable, Hashable, CustomStringConvertible {
 package struct CheckedObject: Sendable {
     /// Without unknown fields, nulls and meaningless empties; quantities and times in canonical form.
     package var object: JSON
-    /// `unknown field "spec.x"`, in the order found: errors under Strict, warnings under Warn.
-    package var unknownFields: [String]
+    /// The paths of unknown fields, such as `spec.x`, in the order found.
+    package var unknownPaths: [String]
+
+    /// `unknown field "spec.x"` for each of them: errors under Strict, warnings under Warn.
+    package var unknownFields: [String] { unknownPaths.map { "unknown field \(Go.quote($0))" } }
 }
 
 extension SchemaTable {
     /// Types, unknown fields, normal form. `kind` decides the definition; a kind without one is taken as it is.
     package func check(_ tree: JSON, as kind: GroupVersionKind) throws(DecodeError) -> CheckedObject {
-        guard let schema = type(of: kind) else { return CheckedObject(object: tree, unknownFields: []) }
+        guard let schema = type(of: kind) else { return CheckedObject(object: tree, unknownPaths: []) }
         return try check(tree, as: schema)
     }
 
@@ -32,13 +35,13 @@ extension SchemaTable {
         }
         var check = TypeCheck(table: self)
         let result = try check.object(object, schema)
-        return CheckedObject(object: .object(result), unknownFields: check.unknownFields)
+        return CheckedObject(object: .object(result), unknownPaths: check.unknownPaths)
     }
 }
 
 struct TypeCheck {
     let table: SchemaTable
-    private(set) var unknownFields: [String] = []
+    private(set) var unknownPaths: [String] = []
     /// The way from the top to the value at hand.
     private var place: [Step] = []
     private static let unknownFieldsMax = 100
@@ -69,7 +72,7 @@ struct TypeCheck {
     }
 
     private mutating func reportUnknown(_ key: String) {
-        guard unknownFields.count < Self.unknownFieldsMax else { return }
+        guard unknownPaths.count < Self.unknownFieldsMax else { return }
         var path = ""
         for step in place + [.field(key)] {
             switch step {
@@ -77,7 +80,7 @@ struct TypeCheck {
             case .index(let index): path += "[\(index)]"
             }
         }
-        unknownFields.append("unknown field \(Go.quote(path))")
+        unknownPaths.append(path)
     }
 
     /// Go omits these when it writes the object again.

@@ -85,8 +85,8 @@ struct YAMLEvents: ~Copyable {
         text.map { String(cString: $0) }
     }
 
-    /// The parser's error in upstream's words. It names the line of the context, else that of the problem, counted from
-    /// 0 except by the scanner; the first line is not named.
+    /// The parser's error as go-yaml words it, with three oddities of that library. The line is the context's, or else
+    /// the problem's. Scanner errors count lines from 1, parser errors from 0. The first line is never named.
     private var problem: String {
         let error = parser.pointee
         let what = error.problem.map { String(cString: $0) } ?? "out of memory"

@@ -1,6 +1,6 @@
-// Where the members of a JSON text stand: a second reading, made only when a client has to be told about some of them
-// (doubled keys, unknown fields) by path and in the order of the text. It costs one pass, whatever the text holds, and
-// expects a text that the parser has taken.
+// Finds the paths and positions of keys in a JSON text, to report duplicate and unknown fields in the order of the text.
+// It reads the text a second time, and only if there is such a field. The text must have passed `JSONParser`, which
+// checks its syntax and limits its depth.
 
 package enum JSONOutline {
     /// A path longer than this is cut: it is shown to people.
@@ -8,7 +8,7 @@ package enum JSONOutline {
 
     private struct Level {
         let isArray: Bool
-        /// Of the path that leads here.
+        /// The hash of the path of this object or array.
         let hash: UInt64
         let isTop: Bool
         /// The element, or the last member's key, and the hash of its path.
@@ -51,26 +51,26 @@ package enum JSONOutline {
     /// in the order of the text. An unknown field that is doubled is reported as unknown only, without the fields in
     /// it.
     package static func problems(duplicates: [String], unknown: [String], in text: [UInt8]) -> [String] {
-        let strange = unknown.map { String($0.dropFirst("unknown field \"".count).dropLast()) }
-        let doubled = duplicates.filter { path in !strange.contains { path == $0 || path.isBelow($0) } }
+        let unknownPaths = unknown.map { String($0.dropFirst("unknown field \"".count).dropLast()) }
+        let doubled = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isBelow($0) } }
         let messages = doubled.map { "duplicate field \(Go.quote($0))" } + unknown
         if doubled.isEmpty || unknown.isEmpty { return messages }
-        let wanted = (doubled + strange).map { FNV.hash($0.utf8) }
-        var places: [UInt64: [Int]] = Dictionary(wanted.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
+        let wanted = (doubled + unknownPaths).map { FNV.hash($0.utf8) }
+        var offsets: [UInt64: [Int]] = Dictionary(wanted.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
         text.withUnsafeBytes { bytes in
             eachKey(bytes) { offset, levels in
-                guard let hash = levels.last?.memberHash, let seen = places[hash], seen.count < 2 else { return }
-                places[hash] = seen + [offset]
+                guard let hash = levels.last?.memberHash, let seen = offsets[hash], seen.count < 2 else { return }
+                offsets[hash] = seen + [offset]
             }
         }
         let order = wanted.enumerated().map { index, hash -> Int in
-            let seen = places[hash] ?? []
+            let seen = offsets[hash] ?? []
             return (index < doubled.count ? seen.last : seen.first) ?? .max
         }
         return messages.indices.sorted { (order[$0], $0) < (order[$1], $1) }.map { messages[$0] }
     }
 
-    /// Calls `visit` for each key with the offset of its opening quote and the way to it.
+    /// Calls `visit` for each key with the offset of its opening quote and the levels that enclose it.
     private static func eachKey(_ bytes: UnsafeRawBufferPointer, _ visit: (Int, [Level]) -> Void) {
         var levels: [Level] = []
         var expectsKey = false
@@ -111,7 +111,7 @@ package enum JSONOutline {
         }
     }
 
-    /// The place of the closing quote.
+    /// The offset of the closing quote.
     private static func endOfString(_ bytes: UnsafeRawBufferPointer, _ start: Int) -> Int {
         var at = start + 1
         while at < bytes.count, bytes[at] != UInt8(ascii: "\"") { at += bytes[at] == UInt8(ascii: "\\") ? 2 : 1 }
