@@ -27,7 +27,7 @@ package struct FoundState: Sendable {
             // able to read it.
             _ = try StateStart(loaded, store.copiedMembers(), log, initial)
             store = try anew()
-            store.condemnAtStart(reason)
+            store.requireRebuild(reason)
             loaded = try store.load()
         }
         let start = try StateStart(loaded, store.copiedMembers(), log, initial)
@@ -36,9 +36,9 @@ package struct FoundState: Sendable {
         (damage, isRemade, isNew) = (start.damage, start.isRemade, start.isNew)
         // A new store has its members in the state before the log has any entry.
         if isNew { try store.create(initial) }
-        if let damage { store.condemnAtStart(damage) }
+        if let damage { store.requireRebuild(damage) }
         if isRemade {
-            store.condemnAtStart("made anew")
+            store.requireRebuild("made anew")
             try store.install(machine, configuration)
         }
         let applied = machine.counters.applied

@@ -1,11 +1,29 @@
-// Damage in the state database: checksums of rows and SQLite itself find it, and another state replaces the database.
-// Damage that is found later is recorded for the next start, which might not read that place. The member list is copied
-// elsewhere, so that it is known without the database.
+// Detects damage in the state database, by SQLite's errors and the checksums of rows, and records it as a `Verdict` for
+// the next start, which might not read the damaged page. The member list is copied to another file, so that a member
+// knows its peers without the database.
+//
+//   event                                                    new verdict
+//   SQLite cannot read a page of the history                 historyUnreadable, unless there is a verdict already
+//   SQLite cannot read any other page                        unreadable
+//   a row is altered, or other members have another state    wrong; unreadable if a page was unreadable before
+//   a start reads all history after historyUnreadable        intact
+//   `install` replaces the state                             intact
 import KVCore
 import Raft
 import Synchronization
 
 extension StateStore {
+    /// The condition of the whole database, stored as SQLite's `user_version`.
+    enum Verdict: Int64 {
+        case intact = 0
+        /// The next start does not use the state, and `install` replaces it.
+        case wrong = 1
+        /// As `wrong`, and the file cannot be overwritten either.
+        case unreadable = 2
+        /// The next start reads all history, and uses the state if that succeeds.
+        case historyUnreadable = 3
+    }
+
     package static func sum(_ parts: [[UInt8]]) -> UInt64 {
         var hash = Hash64()
         for part in parts { hash.add(part) }
@@ -40,19 +58,19 @@ extension StateStore {
         return hash.value
     }
 
-    func condemningDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
+    /// Runs `body` under the lock, and records a verdict if it finds damage.
+    func recordingDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in
             do throws(DiskError) { return try body(&guarded) } catch {
-                if case .damaged = error { try condemn() }
+                if case .damaged = error { try recordDamage() }
                 throw error
             }
         }
     }
 
     /// Marks the database as damaged. If even that cannot be written, the next start finds the damage itself.
-    func condemn() throws(DiskError) {
-        let verdict = database.isUnreadable ? Self.isUnreadable : Self.isWrong
-        do throws(DiskError) { try database.execute("PRAGMA user_version = \(verdict)") } catch {
+    func recordDamage() throws(DiskError) {
+        do throws(DiskError) { try record(database.isUnreadable ? .unreadable : .wrong) } catch {
             guard case .damaged = error else { throw error }
         }
     }
@@ -61,42 +79,37 @@ extension StateStore {
     /// this returns.
     package func distrust() throws(DiskError) {
         try locked { _ throws(DiskError) in
-            try condemn()
+            try recordDamage()
             try database.checkpoint()
         }
     }
 
-    /// Values of `user_version`, a verdict on the whole database.
-    static let isWrong: Int64 = 1
-    static let isUnreadable: Int64 = 2
-    /// Some of the history could not be read.
-    static let isDoubted: Int64 = 3
-
     /// For readers of history. After a read error the database stays in use: the error may be temporary, and the
-    /// present state does not depend on history. The next start then reads all history. Altered history condemns the
-    /// database at once.
-    func doubtingDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
+    /// present state does not depend on history. The next start then reads all history. Altered history marks the
+    /// database as damaged at once.
+    func recordingHistoryDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in
+            // The flag is cleared so that it tells whether this read failed or found altered rows.
             let wasUnreadable = database.isUnreadable
             database.isUnreadable = false
             defer { if wasUnreadable { database.isUnreadable = true } }
             do throws(DiskError) { return try body(&guarded) } catch {
                 guard case .damaged = error else { throw error }
                 guard !database.isUnreadable else {
-                    try doubt()
+                    try recordUnreadableHistory()
                     throw error
                 }
                 database.isUnreadable = wasUnreadable
-                try condemn()
+                try recordDamage()
                 throw error
             }
         }
     }
 
     /// Keeps a worse verdict that is there already.
-    private func doubt() throws(DiskError) {
+    private func recordUnreadableHistory() throws(DiskError) {
         do throws(DiskError) {
-            if try verdict() == 0 { try database.execute("PRAGMA user_version = \(Self.isDoubted)") }
+            if try verdict() == .intact { try record(.historyUnreadable) }
         } catch {
             switch error {
             case .damaged, .full: return
@@ -106,7 +119,7 @@ extension StateStore {
     }
 
     /// Reads every page and every row of history. Parts that are still unreadable now count as damage.
-    func lookAtPast(_ counters: StateCounters) throws(DiskError) {
+    func verifyHistory(_ counters: StateCounters) throws(DiskError) {
         let check = try database.prepare("PRAGMA quick_check(1)")
         defer { check.reset() }
         guard try check.step(), check.bytes(0) == Array("ok".utf8) else {
@@ -115,7 +128,7 @@ extension StateStore {
         }
         check.reset()
         var last: Revision?
-        while let items = try pieceOfPast(after: last, counters.revision) {
+        while let items = try historyBatch(after: last, counters.revision) {
             guard let first = items.first, last.map({ $0.next == first.revision }) ?? true else {
                 throw .damaged("state.sqlite: a part of its history is missing")
             }
@@ -125,13 +138,13 @@ extension StateStore {
             throw .damaged("state.sqlite: the end of its history is missing")
         }
         _ = try times(after: .zero)
-        do throws(DiskError) { try database.execute("PRAGMA user_version = 0") } catch {
+        do throws(DiskError) { try record(.intact) } catch {
             // The next start will read all of it once more.
             guard case .full = error else { throw error }
         }
     }
 
-    private func pieceOfPast(after last: Revision?, _ through: Revision) throws(DiskError) -> [RevisionEvents]? {
+    private func historyBatch(after last: Revision?, _ through: Revision) throws(DiskError) -> [RevisionEvents]? {
         let items = try history(after: last ?? .zero, through: through)
         return items.isEmpty ? nil : items
     }
@@ -141,8 +154,8 @@ extension StateStore {
         guarded.withLock { database.isUnreadable ? $0.damage ?? "state.sqlite cannot be read" : nil }
     }
 
-    /// No page of the file is kept when another state comes.
-    func condemnAtStart(_ text: String) { guarded.withLock { $0.damage = text } }
+    /// Remembers damage that the start found, so that `install` rebuilds the file instead of replacing its rows.
+    func requireRebuild(_ text: String) { guarded.withLock { $0.damage = text } }
 
     /// To be called before the log entries are removed that contain changes of members.
     func copyMembers(_ guarded: inout Guarded) throws(DiskError) {
@@ -156,11 +169,15 @@ extension StateStore {
         members.flatMap { MembersCopy($0, cluster: cluster) }
     }
 
-    /// 0: no verdict.
-    func verdict() throws(DiskError) -> Int64 {
+    func record(_ verdict: Verdict) throws(DiskError) {
+        try database.execute("PRAGMA user_version = \(verdict.rawValue)")
+    }
+
+    /// A value that this program does not know counts as `wrong`.
+    func verdict() throws(DiskError) -> Verdict {
         let version = try database.prepare("PRAGMA user_version")
         defer { version.reset() }
-        return try version.step() ? version.integer(0) : 0
+        return try version.step() ? Verdict(rawValue: version.integer(0)) ?? .wrong : .intact
     }
 
     /// A new database is made in memory, and all its pages take the place of the old ones in one transaction.

@@ -30,7 +30,7 @@ extension StateStore {
         _ after: Revision, _ through: Revision,
         _ item: ([UInt8], HistoryParts) throws(DiskError) -> (Item, Revision, bytes: Int)
     ) throws(DiskError) -> [Item] {
-        try doubtingDamage { _ throws(DiskError) in
+        try recordingHistoryDamage { _ throws(DiskError) in
             let statement = try database.prepare(
                 "SELECT events FROM history WHERE revision > ?1 AND revision <= ?2 ORDER BY revision LIMIT ?3")
             try statement.bind(1, after.rawValue).bind(2, through.rawValue).bind(3, Self.historyRowsMax)
@@ -59,7 +59,7 @@ extension StateStore {
 
     /// The times of revisions after this one, in order, and the last time before them, which also holds for this one.
     package func times(after revision: Revision) throws(DiskError) -> [RevisionTime] {
-        try doubtingDamage { _ throws(DiskError) in
+        try recordingHistoryDamage { _ throws(DiskError) in
             let statement = try database.prepare(
                 """
                 SELECT revision, unix_ms FROM times

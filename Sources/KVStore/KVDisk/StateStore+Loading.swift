@@ -41,7 +41,7 @@ extension StateStore {
         if let damage { return .unknown(damage) }
         // The verdict comes first: an unreadable file also fails the checks below, in many ways.
         let verdict = try verdict()
-        if verdict == Self.isUnreadable { database.isUnreadable = true }
+        if verdict == .unreadable { database.isUnreadable = true }
         if let name = schema.altered { return .unknown("state.sqlite: the schema of its table \(name) was altered") }
         guard !schema.missing.contains("meta") || schema.isNew else { return .unknown("state.sqlite: a table is gone") }
         let meta = try database.prepare("SELECT format, counters, configuration, members FROM meta WHERE id = 0")
@@ -60,13 +60,13 @@ extension StateStore {
         let head = try head(of: meta, format)
         do throws(DiskError) {
             let state = try loadState(head.counters, head.members, isFolded: format == 1)
-            guard verdict == 0 || verdict == Self.isDoubted else {
+            guard verdict == .intact || verdict == .historyUnreadable else {
                 return .damaged("state.sqlite: damage was found before", state, head.configuration)
             }
             guard head.hash.map({ $0 == state.stateHash }) ?? true else {
                 return .damaged("state.sqlite: its keys do not match their hash", state, head.configuration)
             }
-            if verdict == Self.isDoubted { try lookAtPast(head.counters) }
+            if verdict == .historyUnreadable { try verifyHistory(head.counters) }
             return .whole(state, head.configuration)
         } catch {
             guard case .damaged(let text) = error else { throw error }

@@ -62,7 +62,7 @@ package final class StateStore: Sendable {
         guard let damage = stood.unreadable else { return stood }
         try setAside()
         let store = try StateStore(path: path, vfs: vfs, cluster: cluster, members: members)
-        store.condemnAtStart(damage)
+        store.requireRebuild(damage)
         return store
     }
 
@@ -83,7 +83,7 @@ package final class StateStore: Sendable {
             }
         }
         let store = try StateStore(path: ":memory:", cluster: cluster, members: members)
-        store.condemnAtStart(damage)
+        store.requireRebuild(damage)
         store.database.isUnreadable = true
         return store
     }
@@ -91,7 +91,7 @@ package final class StateStore: Sendable {
     /// One transaction. Changes that are not newer than what is there are ignored: a snapshot overtook them. Those that
     /// do not follow on what is there are refused.
     package func write(_ changes: StateChanges) throws(DiskError) {
-        try condemningDamage { guarded throws(DiskError) in
+        try recordingDamage { guarded throws(DiskError) in
             guard changes.counters.applied.index > guarded.applied else { return }
             guard changes.after <= guarded.applied else {
                 throw .failed("state.sqlite: changes after \(changes.after) do not follow on \(guarded.applied)")
@@ -123,9 +123,9 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// Replaces everything, synced when it returns. Of a damaged database not a page is kept.
+    /// Replaces everything, synced when it returns. A damaged database is rebuilt from scratch.
     package func install(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
-        try condemningDamage { guarded throws(DiskError) in
+        try recordingDamage { guarded throws(DiskError) in
             if guarded.damage != nil {
                 try rebuild(state, configuration)
             } else {
@@ -150,7 +150,7 @@ package final class StateStore: Sendable {
             try writeAll(state)
             try writeMeta(state.counters, state.stateHash, configuration, state.sortedMembers)
             try writeFolded(state.revision)
-            try database.execute("PRAGMA user_version = 0")
+            try record(.intact)
         }
     }
 
