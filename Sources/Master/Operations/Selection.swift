@@ -21,7 +21,7 @@ package struct Selection: Sendable {
 
     package init(_ words: [String], namespace: String, schema: SchemaTable) throws(SelectionError) {
         self.namespace = namespace
-        guard let first = words.first else { throw SelectionError(description: "name what shall come back") }
+        guard let first = words.first else { throw SelectionError(description: "name the objects to bring back") }
         let slashes = words.filter { $0.contains("/") }.count
         guard slashes == 0 || slashes == words.count else {
             throw SelectionError(description: "write TYPE/NAME for each object, or TYPE NAME NAME ...")

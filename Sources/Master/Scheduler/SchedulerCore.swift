@@ -78,7 +78,7 @@ package struct SchedulerCore: Sendable {
             }
             if !pod.deviceClaims.isEmpty { snapshot.devices.settle() }
             let cycle = Cycle(pod, snapshot)
-            if cycle.devices?.isEarly == true {
+            if cycle.devices?.awaitsClaim == true {
                 queue.refused(key, now: now)
                 continue
             }

@@ -10,7 +10,7 @@ import X509
 package struct ClientCertificate: Sendable, Equatable {
     package var commonName: String
     package var organizations: [String]
-    /// UIDs of the user; a certificate that is good for a user has one or none.
+    /// UIDs of the user; a certificate that is valid for a user has one or none.
     package var userIDs: [String]
     package var dnsNames: [String]
     package var ipAddresses: [String]

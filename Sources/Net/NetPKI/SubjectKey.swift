@@ -1,4 +1,4 @@
-// The public key to which a certificate is or shall be issued: its kind, for the rules of what signers accept, and its
+// The public key to which a certificate is or will be issued: its kind, for the rules of what signers accept, and its
 // bytes, to compare a request with the certificate that answers it.
 import Crypto
 import SwiftASN1

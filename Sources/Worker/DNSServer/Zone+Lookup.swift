@@ -6,7 +6,7 @@ extension Zone {
     /// records are made only for questions that want them: a service may have thousands of endpoints.
     func lookup(_ labels: [String], for type: UInt16) -> [DNSData]? {
         switch labels.last {
-        case nil: return [start] + (nameserver.map { [.ns($0)] } ?? [])
+        case nil: return [soa] + (nameserver.map { [.ns($0)] } ?? [])
         case "dns-version": return labels.count == 1 ? [.txt("1.1.0")] : nil
         case "dns": return lookupServer(labels)
         case "svc": return lookupService(Array(labels.dropLast()), type)

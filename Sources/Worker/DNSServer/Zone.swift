@@ -8,7 +8,7 @@ package enum ZoneAnswer: Hashable, Sendable {
     case answer(DNSResponse)
     /// These aliases lead to a name outside the zone: its records belong to the answer.
     case alias([DNSRecord], to: DNSName)
-    /// Not ours: ask the upstream servers.
+    /// The name is outside the zone: the server forwards the question.
     case notInZone
 }
 
@@ -49,7 +49,10 @@ package struct Zone: Sendable {
 
     /// nil removes it.
     package mutating func set(_ service: ServiceRecord?, key: String) {
-        index(key, isAdded: false)
+        change(services: [key]) { $0.replace(service, key: key) }
+    }
+
+    private mutating func replace(_ service: ServiceRecord?, key: String) {
         if let old = services.removeValue(forKey: key) {
             for address in old.clusterAddresses { serviceOfAddress[address]?.removeAll { $0 == key } }
             for address in old.clusterAddresses where serviceOfAddress[address]?.isEmpty == true {
@@ -62,21 +65,26 @@ package struct Zone: Sendable {
             namespaces[service.namespace, default: 0] += 1
             for address in service.clusterAddresses { serviceOfAddress[address, default: []].append(key) }
         }
-        index(key, isAdded: true)
-        serial &+= 1
     }
 
     /// `key` names the slice itself, `namespace/name`; nil for one that is gone.
     package mutating func set(slice: SliceRecord?, instead old: SliceRecord?, key: String) {
-        for service in Set([old?.service, slice?.service].compactMap(\.self)) { index(service, isAdded: false) }
-        if let old { slices[old.service]?[key] = nil }
-        if let old, slices[old.service]?.isEmpty == true { slices[old.service] = nil }
-        if let slice { slices[slice.service, default: [:]][key] = slice }
-        for service in Set([old?.service, slice?.service].compactMap(\.self)) { index(service, isAdded: true) }
+        change(services: Set([old?.service, slice?.service].compactMap(\.self))) { zone in
+            if let old { zone.slices[old.service]?[key] = nil }
+            if let old, zone.slices[old.service]?.isEmpty == true { zone.slices[old.service] = nil }
+            if let slice { zone.slices[slice.service, default: [:]][key] = slice }
+        }
+    }
+
+    /// Applies a change to these services, and updates their reverse names and the serial number.
+    private mutating func change(services keys: Set<String>, _ apply: (inout Zone) -> Void) {
+        for key in keys { index(key, isAdded: false) }
+        apply(&self)
+        for key in keys { index(key, isAdded: true) }
         serial &+= 1
     }
 
-    /// Enters a service's endpoints into the reverse names, or takes them out: before and after each change.
+    /// Adds a service's endpoints to the reverse names, or removes them.
     private mutating func index(_ key: String, isAdded: Bool) {
         guard let service = services[key] else { return }
         for (endpoint, _) in endpoints(of: service) where service.isHeadless || endpoint.hostname != nil {
@@ -183,11 +191,11 @@ package struct Zone: Sendable {
     }
 
     private func negative(_ code: UInt8, after aliases: [DNSRecord] = []) -> DNSResponse {
-        DNSResponse(code: code, answers: aliases, authority: [record(origin, start)])
+        DNSResponse(code: code, answers: aliases, authority: [record(origin, soa)])
     }
 
     /// The zone's SOA record.
-    var start: DNSData {
+    var soa: DNSData {
         let primary = DNSName(labels: ["ns", "dns"] + origin.labels) ?? origin
         let mailbox = DNSName(labels: ["hostmaster"] + origin.labels) ?? origin
         return .soa(primary: primary, mailbox: mailbox, serial: serial, minimumSeconds: Self.secondsToLive)

@@ -122,7 +122,7 @@ package struct ProxyEndpoint: Hashable, Sendable {
     package var isServing: Bool
     package var isTerminating: Bool
     package var isLocal: Bool
-    /// The zones and nodes that shall use it (topology hints).
+    /// The zones and nodes that should use it (topology hints).
     package var zoneHints: [String]
     package var nodeHints: [String]
 

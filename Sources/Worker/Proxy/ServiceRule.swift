@@ -32,7 +32,7 @@ package enum PacketSource: Hashable, Sendable {
 }
 
 package enum ServiceRule: Hashable, Sendable {
-    /// The endpoint shall see the node's address, so that its answer passes this node.
+    /// The endpoint must see the node's address, so that its answer passes this node.
     case masquerade(PacketSource)
     case follow(String, PacketSource)
     /// Returns from this chain.

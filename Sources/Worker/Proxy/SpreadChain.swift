@@ -7,7 +7,7 @@ import Network
 
 package struct SpreadChain: Hashable, Comparable, Sendable {
     /// How a packet was addressed. At an address of another kind than a cluster address, and at a node port, the
-    /// endpoint shall see the node's address, so that its answer passes this node.
+    /// endpoint must see the node's address, so that its answer passes this node.
     package enum Front: String, Sendable { case cluster, external, nodePort = "node-port" }
 
     package var front: Front

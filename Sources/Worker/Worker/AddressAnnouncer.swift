@@ -13,7 +13,7 @@ package struct AnnouncedAddresses: Hashable, Sendable {
     package var known: Set<IPAddress>
     /// Those that this node can serve.
     package var served: Set<IPAddress>
-    /// false: other nodes shall take over, where there are any.
+    /// false: other nodes should take over, where there are any.
     package var isPreferred: Bool
 
     package init(known: Set<IPAddress> = [], served: Set<IPAddress> = [], isPreferred: Bool = true) {

@@ -39,7 +39,7 @@ struct MasterJoin {
         if let earlier, try progress.stage == .joined, isOwn(earlier) { return try await start(earlier) }
         guard earlier == nil || replaces else {
             throw CommandFailure(
-                "this machine is a master already. One that shall join anew: stop it, then repeat with --replace")
+                "this machine is a master already. To join again, stop it and repeat with --replace")
         }
         guard replaces || !Files.exists("\(store)/state.sqlite") else {
             throw CommandFailure("\(store) has data already: repeat with --replace to set them aside")

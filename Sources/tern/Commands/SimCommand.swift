@@ -23,7 +23,10 @@ struct SimCommand: ParsableCommand {
             if trace { printTrace(of: report.failingSeed ?? seed) }
             throw ExitCode.failure
         }
-        if isWhole, !report.quiet(below: Report.rareMin).isEmpty { throw ExitCode.failure }
+        let rare = report.quiet(below: Report.rareMin)
+        guard isWhole, !rare.isEmpty else { return }
+        complain("the run fails: these occurred fewer than \(Report.rareMin) times: \(rare.joined(separator: ", "))")
+        throw ExitCode.failure
     }
 
     /// Whether the run is large enough that each kind of fault and outcome must occur.

@@ -180,7 +180,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             }
         }
         say("\(plan.steps.count - failures) objects came back, \(plan.left.count) were left")
-        guard failures == 0 else { throw CommandFailure("\(failures) objects did not come back: mend that and repeat") }
+        guard failures == 0 else { throw CommandFailure("\(failures) objects did not come back: fix that and repeat") }
     }
 }
 

@@ -6,13 +6,17 @@ import NetPKI
 import Worker
 
 enum NodeCertificate {
+    /// A worker may start before the first master has written the identity.
+    private static let identityWaitMilliseconds = 10_000
+
     /// `address`: the node's, or one of each family with a comma between them.
     static func ensure(name: String, address: String, dataDirectory: String, identityDirectory: String) throws {
         let folder = "\(dataDirectory)/pki"
         try Files.makeDirectory(folder, mode: 0o700)
         if Files.exists("\(folder)/kubelet.crt") { return }
         let last = "\(identityDirectory)/\(ClusterIdentity.lastFile)"
-        for _ in 0..<100 where !Files.exists(last) { usleep(100_000) }
+        let deadline = monotonicMilliseconds() + Self.identityWaitMilliseconds
+        while !Files.exists(last), monotonicMilliseconds() < deadline { usleep(100_000) }
         guard Files.exists(last) else {
             throw CommandFailure("\(identityDirectory) has no certificate authority")
         }

@@ -3,13 +3,13 @@
 import API
 
 struct CustomSchemaForm {
-    let isOlder: Bool
+    let isV2: Bool
 
     /// The definition of a whole resource.
     func definition(_ custom: CustomKind, _ resource: ResourceSchema) -> JSON {
         let source = custom.source
         var tree: JSON
-        if isOlder && Self.isOpen(source) {
+        if isV2 && Self.isOpen(source) {
             // If any property is named here, clients refuse all others.
             tree = ["type": "object"]
         } else {
@@ -29,7 +29,7 @@ struct CustomSchemaForm {
 
     private func addResourceMembers(_ tree: inout JSON) {
         let reference: JSON =
-            isOlder
+            isV2
             ? ["$ref": .string("#/definitions/\(ObjectNormalizer.metadataType)")]
             : ["allOf": [OpenAPISchemas.reference(ObjectNormalizer.metadataType)]]
         var metadata = reference
@@ -42,8 +42,8 @@ struct CustomSchemaForm {
     private func schema(_ given: JSON) -> JSON {
         guard case .object(let object) = given else { return given }
         var tree: JSON = .object(JSONObject(uniqueMembers: object.compactMap(member)))
-        if isOlder { Self.loosen(&tree, given) }
-        if given["x-kubernetes-embedded-resource"] == true, !(isOlder && Self.isOpen(given)) {
+        if isV2 { Self.loosen(&tree, given) }
+        if given["x-kubernetes-embedded-resource"] == true, !(isV2 && Self.isOpen(given)) {
             addResourceMembers(&tree)
             let required = tree["required"]?.elements ?? []
             tree["required"] = .array(required + ["kind", "apiVersion"].filter { !required.contains($0) })
@@ -55,7 +55,7 @@ struct CustomSchemaForm {
     private static let dropped: Set<String> = ["allOf", "anyOf", "oneOf", "not", "nullable", "example", "externalDocs"]
 
     private func member(_ member: JSONObject.Member) -> JSONObject.Member? {
-        if isOlder && Self.dropped.contains(member.key) { return nil }
+        if isV2 && Self.dropped.contains(member.key) { return nil }
         switch (member.key, member.value) {
         case ("properties", .object(let properties)):
             let shown = properties.map { JSONObject.Member(key: $0.key, value: schema($0.value)) }

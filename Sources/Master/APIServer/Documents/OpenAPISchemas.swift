@@ -9,10 +9,10 @@ struct OpenAPISchemas {
 
     private let customForm: CustomSchemaForm
 
-    /// `isOlder`: custom resources in the form of OpenAPI v2.
-    init(_ schema: SchemaTable, isOlder: Bool = false) {
+    /// `isV2`: custom resources in the form of OpenAPI v2.
+    init(_ schema: SchemaTable, isV2: Bool = false) {
         self.schema = schema
-        customForm = CustomSchemaForm(isOlder: isOlder)
+        customForm = CustomSchemaForm(isV2: isV2)
     }
 
     mutating func add(_ definition: String, kind: GroupVersionKind) {

@@ -5,7 +5,7 @@ import API
 enum OpenAPIv2 {
     /// The document of all built-in kinds.
     static func document(_ schema: SchemaTable, version: String) -> JSON {
-        var schemas = OpenAPISchemas(schema, isOlder: true)
+        var schemas = OpenAPISchemas(schema, isV2: true)
         var paths: [JSONObject.Member] = []
         let builtIn = schema.served.filter { $0.custom == nil }
         for resource in builtIn.sorted(by: { ($0.group, $0.plural) < ($1.group, $1.plural) }) {
@@ -23,7 +23,7 @@ enum OpenAPIv2 {
 
     /// The definitions of custom resources and their lists. Only v3 has their paths.
     static func custom(_ schema: SchemaTable) -> JSONObject {
-        var schemas = OpenAPISchemas(schema, isOlder: true)
+        var schemas = OpenAPISchemas(schema, isV2: true)
         let custom = schema.served.filter { $0.custom != nil }
         for resource in custom { schemas.add(resource) }
         return definitions(schemas.tree, Set(custom.map(\.definition))).object ?? [:]
@@ -37,8 +37,8 @@ enum OpenAPIv2 {
         let custom = custom(schema)
         var known = Set(schema.definitions + custom.keys)
         let more = remote.flatMap { $0.definitions.filter { known.insert($0.key).inserted } }
-        var places: Set<String> = []
-        let paths = remote.flatMap { $0.paths.filter { places.insert($0.key).inserted } }
+        var seenPaths: Set<String> = []
+        let paths = remote.flatMap { $0.paths.filter { seenPaths.insert($0.key).inserted } }
         return (JSONObject(uniqueMembers: paths), JSONObject(uniqueMembers: custom.members + more))
     }
 

@@ -2,7 +2,7 @@
 import API
 import Objects
 
-/// A node's images are used only by pods whose credentials are good for them: every start asks the registry.
+/// A node's images are used only by pods whose credentials are valid for them: every start asks the registry.
 package struct AlwaysPullImages: AdmissionPlugin {
     private static let members = ["initContainers", "containers", "ephemeralContainers"]
 

@@ -85,7 +85,7 @@ package enum CloudPlan {
     }
 
     /// A service gets its addresses. The finalizer comes first: it keeps the service until the balancer is gone.
-    /// `areAnnounced`: the workers shall answer for the addresses.
+    /// `areAnnounced`: the workers must answer for the addresses.
     package static func assign(_ service: JSON, _ addresses: [String], areAnnounced: Bool) -> [Change] {
         var assigned = service
         if !service.finalizers.contains(finalizer) {

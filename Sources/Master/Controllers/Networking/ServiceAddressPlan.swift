@@ -47,7 +47,7 @@ enum ServiceAddressPlan {
                     create(name, service)
                 ]
             }
-            return mend(found, family, service, known, warning)
+            return repair(found, family, service, known, warning)
         }
     }
 
@@ -55,7 +55,7 @@ enum ServiceAddressPlan {
         .create(.ipAddresses, ServiceAddress.object(name, namespace: service.namespace, service: service.name))
     }
 
-    private static func mend(
+    private static func repair(
         _ found: AddressView, _ family: String, _ service: JSON, _ known: Known, _ warning: (String, String) -> Change
     ) -> [Change] {
         let name = found.target.name

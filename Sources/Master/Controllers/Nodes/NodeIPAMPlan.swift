@@ -1,5 +1,6 @@
 // Gives each node a range of pod addresses of each family: the lowest free one, so that equal histories give equal
-// ranges. One key for all nodes, and no plan before the caches show the last assignment: no range is given twice. Pure.
+// ranges. No range is given twice, because the controller plans all nodes under one queue key, and waits until its
+// cache shows the last assignment. Pure.
 
 import API
 
@@ -14,7 +15,7 @@ package enum NodeIPAMPlan {
             let families = node.podCIDRs.map { CIDR($0)?.family }
             let missing = pools.indices.filter { !families.contains(pools[$0].range.family) }
             if missing.isEmpty || families.contains(nil) { continue }
-            guard missing.allSatisfy({ pools[$0].hasFree }) else {
+            guard missing.allSatisfy({ pools[$0].advanceToFree() }) else {
                 changes.append(
                     .event(
                         NewEvent(
@@ -47,16 +48,14 @@ package enum NodeIPAMPlan {
             if let indexes = range.indexes(of: text) { used.formUnion(indexes) }
         }
 
-        /// Whether `take` will find a part.
-        var hasFree: Bool {
-            mutating get {
-                while next < range.count && used.contains(next) { next += 1 }
-                return next < range.count
-            }
+        /// Skips the used parts; false if none is free.
+        mutating func advanceToFree() -> Bool {
+            while next < range.count && used.contains(next) { next += 1 }
+            return next < range.count
         }
 
         mutating func take() -> String? {
-            guard hasFree else { return nil }
+            guard advanceToFree() else { return nil }
             used.insert(next)
             return range.text(next)
         }

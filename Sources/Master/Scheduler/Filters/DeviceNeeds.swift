@@ -21,13 +21,15 @@ package struct ClaimedDevices: Sendable {
 struct DeviceNeeds: Sendable {
     /// More requests and devices than this are refused: a search goes as deep.
     static let depthMax = 512
+    /// The API's limit for the alternatives of a request. The first one scores this much, each later one 1 less.
+    private static let alternativesMax = 8
 
-    /// Why no node can take the pod now; "" when some may.
-    private(set) var problem = ""
-    /// A claim is still to be made from its template: the pod has no turn yet, and nothing is wrong.
-    private(set) var isEarly = false
+    /// Why no node can take the pod now; nil when some may.
+    private(set) var problem: String?
+    /// A claim is still to be made from its template: the pod waits, and nothing is wrong.
+    private(set) var awaitsClaim = false
     private var claims: [DeviceClaim] = []
-    /// Those without devices.
+    /// The claims that have no devices yet.
     private var open: [DeviceClaim] = []
     private let podUID: String
     private let book: DeviceBook
@@ -39,7 +41,7 @@ struct DeviceNeeds: Sendable {
         memo = DeviceMemo(nodes: nodes)
         podUID = pod.uid
         self.book = book
-        for used in pod.deviceClaims where problem.isEmpty && !isEarly { add(used, pod) }
+        for used in pod.deviceClaims where problem == nil && !awaitsClaim { add(used, pod) }
         let depth = open.flatMap(\.requests).reduce(0) { sum, request in
             sum + 1 + (request.alternatives.map { min($0.count ?? 1, DeviceSearch.devicesMax) }.max() ?? 0)
         }
@@ -48,12 +50,12 @@ struct DeviceNeeds: Sendable {
 
     private mutating func add(_ used: PodDeviceClaim, _ pod: SchedulingPod) {
         guard let key = used.key else {
-            isEarly = true
+            awaitsClaim = true
             return
         }
         guard let claim = book.claims[key] else {
             // The cache may show the pod's status before the claim that it names.
-            if used.isOwn { isEarly = true } else { problem = "resourceclaim \(key) not found" }
+            if used.isOwn { awaitsClaim = true } else { problem = "resourceclaim \(key) not found" }
             return
         }
         claims.append(claim)
@@ -70,6 +72,7 @@ struct DeviceNeeds: Sendable {
         }
     }
 
+    /// Searches devices on the node, and keeps them in `memo` for `scores(of:)` and `claimed(on:using:)`.
     func refusal(of node: SchedulingNode) -> Refusal? {
         guard claims.allSatisfy({ $0.allocation?.isReachable(from: node) ?? true }) else { return .devicesElsewhere }
         if open.isEmpty || memo.choices(on: node.name) != nil { return nil }
@@ -87,15 +90,16 @@ struct DeviceNeeds: Sendable {
         }
     }
 
-    /// For each node how good the alternatives are that it serves; nil when no request has any.
+    /// Scores each node by the alternatives that it serves; nil when no request has any. The nodes must have passed
+    /// `refusal(of:)`.
     func scores(of nodes: [String]) -> [Int64]? {
         guard open.contains(where: { $0.requests.contains(where: \.isList) }) else { return nil }
         return nodes.map { node in
             zip(open, memo.choices(on: node) ?? []).reduce(0) { sum, pair in
                 let served = Set(pair.1.map(\.wish.name))
                 return pair.0.requests.filter(\.isList).reduce(sum) { sum, request in
-                    let place = request.alternatives.firstIndex { served.contains($0.name) }
-                    return sum + Int64(place.map { 8 - $0 } ?? 0)
+                    let rank = request.alternatives.firstIndex { served.contains($0.name) }
+                    return sum + Int64(rank.map { Self.alternativesMax - $0 } ?? 0)
                 }
             }
         }
@@ -108,14 +112,14 @@ struct DeviceNeeds: Sendable {
         }.map { ClaimedDevices(key: $0.key, uid: $0.uid, allocation: nil) }
     }
 
-    /// All claims that must be reserved for the pod, with the devices that were found on the node.
+    /// All claims that must be reserved for the pod, with the devices that `refusal(of:)` found on the node.
     func claimed(
         on node: String, using random: inout some RandomNumberGenerator
     ) -> [(claim: ClaimedDevices, held: DeviceAllocation?)] {
         let choices = memo.choices(on: node) ?? []
         return claims.compactMap { claim in
-            if let place = open.firstIndex(where: { $0 === claim }), choices.indices.contains(place) {
-                let made = AllocationResult(claim, choices[place], book.classes, node, using: &random)
+            if let index = open.firstIndex(where: { $0 === claim }), choices.indices.contains(index) {
+                let made = AllocationResult(claim, choices[index], book.classes, node, using: &random)
                 return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: made.tree), made.devices)
             }
             // An earlier leader may have reserved it, and have waited for its devices.

@@ -10,7 +10,7 @@ package struct CloudPlace: Sendable, Equatable {
     package var hasController = false
     /// The node's name with the provider; empty: the controller finds it out.
     package var providerID = ""
-    /// An operator chose the node's addresses: the controller shall keep to them.
+    /// An operator chose the node's addresses: the controller must keep them.
     package var isAddressChosen = false
 
     package init() {}

@@ -23,7 +23,7 @@ package struct Beacon: Hashable, Sendable {
         package init(_ address: IPAddress, isHeld: Bool) { (self.address, self.isHeld) = (address, isHeld) }
     }
 
-    /// false: others shall take over where they can, since the worker's node takes no new pods.
+    /// false: other workers should take over where they can, since the worker's node takes no new pods.
     package var isPreferred: Bool
     /// The beacon says everything about the addresses in this range; those that it does not name are not served.
     package var range: ClosedRange<IPAddress>

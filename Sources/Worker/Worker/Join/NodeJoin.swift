@@ -137,7 +137,7 @@ package struct NodeJoin: Sendable {
     /// Advice about a token that the masters do not take. Pure.
     package static func refusedToken(_ error: StatusError) -> String {
         let why = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
-        return "\(why): 'tern token create --join worker' on a master prints a new command, which is good for 24 hours"
+        return "\(why): 'tern token create --join worker' on a master prints a new command, which is valid for 24 hours"
     }
 
     /// Goes on with the request of an interrupted join. A service asks again when it is denied: the node whose name it
