@@ -1,6 +1,6 @@
 // Runs one try of a probe or of a lifecycle hook: a command in the container, an HTTP GET, a TCP connection, a gRPC
 // health check or a sleep. `ProbeState` combines the results of several tries. As in Kubernetes, certificates are not
-// verified. A probe must end within its time limit; a hook has none, and its caller cancels it.
+// verified. A probe must end within its time limit; a hook has none.
 import API
 import CRI
 import Glibc
