@@ -15,8 +15,10 @@ struct HelpTests {
         if ProcessInfo.processInfo.environment["UPDATE"] == "1" {
             try page.write(toFile: path, atomically: true, encoding: .utf8)
         }
-        let isCurrent = try String(contentsOfFile: path, encoding: .utf8) == page
-        #expect(isCurrent, "docs/flags.md is out of date: run 'make flags'")
+        guard try String(contentsOfFile: path, encoding: .utf8) != page else { return }
+        let current = "\(Shell.temporaryDirectory())/flags.md"
+        try page.write(toFile: current, atomically: true, encoding: .utf8)
+        Issue.record("docs/flags.md is out of date: run 'make flags', or replace it with \(current)")
     }
 
     @Test func `every flag on a command line in the documents exists for its command`() throws {
