@@ -65,22 +65,22 @@ package struct ReplicaConfiguration: Sendable {
     /// nil: plain TCP, allowed on loopback only.
     package var tls: PeerTLS?
     package var raft = RaftSettings()
-    package var tickMilliseconds: Int64 = 10
+    package var tickMilliseconds = ReplicaLimits().tickMilliseconds
     /// Requests wait this long for a leader.
-    package var holdMilliseconds: Int64 = 2000
-    package var proposalBytesMax = 8 << 20
-    package var pendingProposalsMax = 65_536
+    package var holdMilliseconds = ReplicaLimits().holdMilliseconds
+    package var proposalBytesMax = ReplicaLimits().proposalBytesMax
+    package var pendingProposalsMax = ReplicaLimits().pendingMax
     /// While the current state is larger, writes that make it grow are refused.
-    package var stateBytesMax = 2 << 30
+    package var stateBytesMax = ReplicaLimits().stateBytesMax
     /// With less free space the disk counts as nearly full; 0: a twentieth of the file system, at most 256 MiB; below
     /// 0: never.
     package var diskFreeBytesMin = 0
     /// How much history this replica keeps when it leads.
-    package var compaction = CompactionPolicy.age(milliseconds: 300_000)
+    package var compaction = ReplicaLimits().compaction
     /// Interval of the state database's syncs; the log before a sync may be removed.
     package var checkpointMilliseconds: Int64 = 5000
     /// Entries kept in the log for followers that lag; one that lags more is sent a snapshot.
-    package var logTailEntries: UInt64 = 4096
+    package var logTailEntries = ReplicaLimits().logTailEntries
     /// Recent revisions in memory; older ones are read from the state database.
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     /// A command that deletes or visits more keys runs on another thread.
@@ -118,6 +118,7 @@ package struct ReplicaConfiguration: Sendable {
         self.logger = logger
     }
 
+    /// The settings that the core needs. A limit that no caller changes belongs in `ReplicaLimits` alone.
     var limits: ReplicaLimits {
         var limits = ReplicaLimits()
         limits.tickMilliseconds = tickMilliseconds

@@ -1,6 +1,6 @@
 // The creation of one pod as a list of steps with times: client, API server, store, scheduler, kubelet, sandbox,
 // network, image, container, status. Put together from the journals of the masters, the kubelet's record, the pod
-// itself and its events. What a restarted process has forgotten is taken from the object, to the second. Pure.
+// itself and its events. Steps that a restarted process lost come from the object, to the second. Pure.
 import API
 
 package struct PodTrace: Sendable {

@@ -115,8 +115,8 @@ package final class Overlay {
         return made
     }
 
-    /// Makes the kernel have exactly these peers; `nodes` must be the complete list. What a peer keeps when it gets
-    /// another address or a second range is not touched.
+    /// Makes the kernel have exactly these peers; `nodes` must be the complete list. When a peer gets another
+    /// address or a second range, its other entries stay untouched.
     package func reconcile(_ nodes: [OverlayPeer]) throws(NetlinkError) {
         let before = current
         let change = OverlayChange.plan(
@@ -141,7 +141,7 @@ package final class Overlay {
         current = wanted
     }
 
-    /// What `restore` found.
+    /// The result of `restore`.
     package enum Loss: Sendable {
         /// Nothing that matters was lost.
         case whole

@@ -1,5 +1,5 @@
 // Parts of a worker that other programs take over: Flannel, Calico or Cilium connect the pods, enforce NetworkPolicies
-// or answer for Services. What an earlier start of this worker made for them is removed once, and nothing of others.
+// or answer for Services. The worker removes its own earlier setup of these parts once, and never another program's.
 import API
 import Logging
 import Network

@@ -1,6 +1,6 @@
 // Connects this node's pods with the others: writes the CNI configuration once the node has a pod range, keeps the
 // overlay's peers equal to the nodes, masquerades what pods send out of the cluster, and keeps other machines than
-// nodes away from the tunnel. What other programs take away comes back.
+// nodes away from the tunnel. It restores any of this that another program removes.
 import API
 import Logging
 import Network

@@ -1,6 +1,6 @@
 // `tern keys`: replaces the authorities of the cluster and the key of its service accounts while it serves. A new key
-// is first trusted everywhere, then it signs, and last the old one is no longer trusted. What ends with the old key is
-// named before the last step, which is a command of its own.
+// is first trusted everywhere, then it signs, and last the old one is no longer trusted. The last step is a command of
+// its own; the step before it lists the credentials that it will invalidate.
 import API
 import ArgumentParser
 import Master

@@ -1,5 +1,5 @@
-// Paths that another service of this process answers. Who may ask for them is decided by the rules for paths without
-// objects, and the audit log has them, as for the API server's own.
+// Paths that another service of this process answers. The rules for non-resource URLs authorize them and the audit log
+// records them, like the API server's own paths.
 import API
 import Access
 import NIOCore

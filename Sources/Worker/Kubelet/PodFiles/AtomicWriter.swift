@@ -64,7 +64,7 @@ package enum AtomicWriter {
         for name in try volume.names() where !name.hasPrefix("..") && !tops.contains(name) { try volume.remove(name) }
     }
 
-    /// Whatever cannot be read is not the same, and is written anew.
+    /// A file that cannot be read counts as changed, and is written again.
     private static func isSame(_ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String) -> Bool {
         do throws(FileError) {
             let shown = try volume.directory(version, links: .refused)

@@ -1,4 +1,4 @@
-// Work on one thing goes one after the other, work on different things side by side. Whoever waits, waits in order.
+// Runs tasks with the same key one at a time, in the order of their arrival. Tasks with different keys run concurrently.
 import Synchronization
 
 final class Turns: Sendable {

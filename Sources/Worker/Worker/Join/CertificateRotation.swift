@@ -140,7 +140,7 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// Uses the certificate for new connections. What cannot be used must not get into the node's files.
+    /// Uses the certificate for new connections. An unusable certificate must not get into the node's files.
     private func show(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
         if isServing {
             try servingTLS.replace(identity: try TLSIdentity(issued))

@@ -26,7 +26,7 @@ package struct NetworkFile: Sendable {
         if wanted != present || !Files.exists(path) { try Files.write(wanted, to: path) }
     }
 
-    /// Takes it from the runtime. What others added is kept under another name.
+    /// Hides the file from the runtime. Additions of other programs are kept under another name.
     package func remove() throws {
         guard Files.exists(path) else { return }
         guard CNIConfiguration.hasAdditions(try Files.text(path, limit: Self.bytesMax)) else {
