@@ -1,4 +1,4 @@
-// Runs tasks with the same key one at a time, in the order of their arrival. Tasks with different keys run concurrently.
+// Runs tasks with the same key one at a time, in order of arrival. Tasks with different keys run concurrently.
 import Synchronization
 
 final class Turns: Sendable {
