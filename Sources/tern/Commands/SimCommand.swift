@@ -11,9 +11,9 @@ struct SimCommand: ParsableCommand {
     var count: UInt64 = 1
     @Option(help: "Steps of each run.")
     var steps = Simulation.stepsDefault
-    @Option(help: "Which worlds are drawn: mixed, storm, fog, rot or siege.")
+    @Option(help: "The mix of faults: mixed, storm, fog, rot or siege.")
     var weather = Weather.mixed
-    @Flag(help: "Print what happened, message by message, when a promise was broken.")
+    @Flag(help: "Print every message of a run that violates an invariant.")
     var trace = false
 
     func run() throws {
@@ -23,7 +23,10 @@ struct SimCommand: ParsableCommand {
             if trace { printTrace(of: report.failingSeed ?? seed) }
             throw ExitCode.failure
         }
-        if isWhole, !report.quiet(below: Report.rareMin).isEmpty { throw ExitCode.failure }
+        let rare = report.quiet(below: Report.rareMin)
+        guard isWhole, !rare.isEmpty else { return }
+        complain("the run fails: these occurred fewer than \(Report.rareMin) times: \(rare.joined(separator: ", "))")
+        throw ExitCode.failure
     }
 
     /// Whether the run is large enough that each kind of fault and outcome must occur.
