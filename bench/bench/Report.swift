@@ -81,7 +81,7 @@ struct Report: Sendable {
             let mine = gaps.filter { $0.kind == kind && $0.system == system }
             let values = mine.map(\.milliseconds).sorted()
             guard !values.isEmpty else { continue }
-            let p99 = values[min(values.count - 1, Int(Double(values.count) * 0.99))]
+            let p99 = values.nearestRank(0.99)
             lines.append(
                 "  \(system): \(values.count) times, p50 \(Report.number(values.median, 1)), p99 \(Report.number(p99, 1)), "
                     + "least \(Report.number(values.first, 1)), most \(Report.number(values.last, 1)), "

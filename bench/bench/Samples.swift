@@ -21,9 +21,16 @@ struct Samples {
     mutating func percentile(_ part: Double) -> Double? {
         if !isSorted { values.sort() }
         isSorted = true
-        guard !values.isEmpty else { return nil }
-        let at = min(values.count - 1, Int(Double(values.count) * part))
-        return Double(values[at]) / 1e6
+        return values.nearestRank(part).map { Double($0) / 1e6 }
+    }
+}
+
+extension Array {
+    /// Of sorted values: the least one that `part` of all do not exceed. The 99th of 100 for 0.99.
+    func nearestRank(_ part: Double) -> Element? {
+        // Without the margin, 100 * 0.07 would be rounded up to 8.
+        let rank = Int((Double(count) * part - 1e-9).rounded(.up))
+        return isEmpty ? nil : self[Swift.max(1, rank) - 1]
     }
 }
 
