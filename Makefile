@@ -80,7 +80,7 @@ chaos-check: ## plant known mistakes in a debug build: chaos must find each
 	swift build --product chaos
 	sh chaos/check.sh
 
-bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ..." or all, RUNS=n KILLS=n
+bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api or scale, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
 	@/usr/bin/python3 -c 'import grpc' 2>/dev/null || (echo "installing python3-grpcio" && apt-get install -y -q \
 		--no-install-recommends --no-remove python3-grpcio)
@@ -89,6 +89,12 @@ ifeq ($(WHAT),workers)
 else ifeq ($(WHAT),definitions)
 	$(call quietly,--product tern)
 	python3 bench/definitions.py .build/release/tern
+else ifeq ($(WHAT),api)
+	$(call quietly,--product tern)
+	$(call quietly,--product bench)
+	.build/release/bench api $(ROWS) --runs $(RUNS) --tern .build/release/tern $(addprefix --tern ,$(BESIDE)) \
+		$(addprefix --upstream ,$(UPSTREAM)) $(addprefix --url ,$(URL)) $(addprefix --ca ,$(CA)) \
+		$(addprefix --pid ,$(PIDS)) $(OPTIONS)
 else ifeq ($(WHAT),workloads)
 	@command -v etcd >/dev/null || (echo "installing etcd-server" && apt-get install -y -q \
 		--no-install-recommends --no-remove etcd-server)

@@ -199,7 +199,7 @@ let package = Package(
             ]),
         // Bench
         .executableTarget(
-            name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix],
+            name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix, ssl],
             path: "bench/bench",
             swiftSettings: strict,
             linkerSettings: [

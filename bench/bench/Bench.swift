@@ -8,11 +8,23 @@ import NIOPosix
 extension Part: ExpressibleByArgument {}
 extension System: ExpressibleByArgument {}
 
+/// The first word chooses the command: the store's parts are arguments, so they cannot stand beside subcommands.
 @main
+enum Main {
+    static func main() {
+        let rest = Array(CommandLine.arguments.dropFirst(2))
+        switch CommandLine.arguments.dropFirst().first {
+        case "api": APIBench.main(rest)
+        default: Bench.main()
+        }
+    }
+}
+
 struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measure the replicated store beside etcd: the same machine, the same client, in turn.")
+        abstract: "Measure the replicated store beside etcd: the same machine, the same client, in turn.",
+        discussion: "'bench api --help' and 'bench scale --help' describe the measurements of masters.")
     @Argument(
         help: """
             Parts: puts mixed ranges txn watch leases failover transfer (the standard), million, compaction; all of \
@@ -37,16 +49,16 @@ struct Bench: ParsableCommand {
     }
 
     func run() throws {
-        if parts == [.plot] { return try finish(Report(rowsIn: results)) }
+        if parts == [.plot] {
+            try APIReport(rowsIn: results).finish(in: results)
+            return try finish(Report(rowsIn: results))
+        }
         let earlier = add && !results.isEmpty ? try Report(rowsIn: results) : Report()
         try finish(earlier.adding(try measured()))
     }
 
     private func measured() throws -> Report {
-        Leftovers.watchSignals()
-        let scratch = "\(folder)/tern-bench-\(getpid())"
-        guard mkdir(scratch, 0o700) == 0 else { throw BenchError.failed("\(scratch): errno \(errno)") }
-        Leftovers.folder(scratch)
+        let scratch = try Leftovers.begin(in: folder)
         defer { Leftovers.clear() }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         var options = self
@@ -87,6 +99,12 @@ struct Bench: ParsableCommand {
     }
 }
 
+/// Prints at once, also into a pipe.
+func say(_ text: String) {
+    print(text)
+    fflush(nil)
+}
+
 /// The order of the measurements.
 struct Plan {
     private let options: Bench
@@ -104,12 +122,6 @@ struct Plan {
         let program = system == .etcd ? options.etcd : options.tern
         guard access(program, X_OK) == 0 else { throw BenchError.failed("\(program) does not exist") }
         return try Session(try Servers(system, program: program, folder: scratch), loop)
-    }
-
-    /// Prints at once, also into a pipe.
-    private func say(_ text: String) {
-        print(text)
-        fflush(nil)
     }
 
     private var points: [Point] {

@@ -39,7 +39,7 @@ struct Plot {
             <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 \(Int(Self.width)) \(Int(Self.height))" \
             font-family="sans-serif" font-size="12">
             <rect width="100%" height="100%" fill="white"/>
-            \(text(Self.margin.left, 22, title, anchor: "start", weight: "bold"))
+            \(Self.text(Self.margin.left, 22, title, anchor: "start", weight: "bold"))
             \(body.joined(separator: "\n"))
             </svg>
 
@@ -50,17 +50,17 @@ struct Plot {
         var parts: [String] = []
         for tick in x.ticks {
             let at = x.place(tick)
-            parts.append(stroke(at, Self.margin.top, at, Self.height - Self.margin.bottom, "#dddddd"))
-            parts.append(text(at, Self.height - Self.margin.bottom + 18, Axis.label(tick), anchor: "middle"))
+            parts.append(Self.stroke(at, Self.margin.top, at, Self.height - Self.margin.bottom, "#dddddd"))
+            parts.append(Self.text(at, Self.height - Self.margin.bottom + 18, Axis.label(tick), anchor: "middle"))
         }
         for tick in y.ticks {
             let at = y.place(tick)
-            parts.append(stroke(Self.margin.left, at, Self.width - Self.margin.right, at, "#dddddd"))
-            parts.append(text(Self.margin.left - 8, at + 4, Axis.label(tick), anchor: "end"))
+            parts.append(Self.stroke(Self.margin.left, at, Self.width - Self.margin.right, at, "#dddddd"))
+            parts.append(Self.text(Self.margin.left - 8, at + 4, Axis.label(tick), anchor: "end"))
         }
         let middle = (Self.margin.left + Self.width - Self.margin.right) / 2
-        parts.append(text(middle, Self.height - 12, xLabel, anchor: "middle"))
-        parts.append(text(8, 36, yLabel, anchor: "start"))
+        parts.append(Self.text(middle, Self.height - 12, xLabel, anchor: "middle"))
+        parts.append(Self.text(8, 36, yLabel, anchor: "start"))
         return parts.joined(separator: "\n")
     }
 
@@ -72,7 +72,7 @@ struct Plot {
         return """
             <polyline fill="none" stroke="\(line.color)" stroke-width="2"\(dash) points="\(places.joined(separator: " "))"/>
             <line x1="\(left)" y1="\(top)" x2="\(left + 26)" y2="\(top)" stroke="\(line.color)" stroke-width="2"\(dash)/>
-            \(text(left + 32, top + 4, line.label, anchor: "start"))
+            \(Self.text(left + 32, top + 4, line.label, anchor: "start"))
             \(line.dots.map { dot($0, line, x, y) }.joined(separator: "\n"))
             """
     }
@@ -83,11 +83,11 @@ struct Plot {
         return "<circle \(place) r=\"2\" \(fill) opacity=\"0.5\"/>"
     }
 
-    private func text(_ x: Double, _ y: Double, _ words: String, anchor: String, weight: String = "normal") -> String {
+    static func text(_ x: Double, _ y: Double, _ words: String, anchor: String, weight: String = "normal") -> String {
         "<text x=\"\(Axis.round(x))\" y=\"\(Axis.round(y))\" text-anchor=\"\(anchor)\" font-weight=\"\(weight)\">\(words)</text>"
     }
 
-    private func stroke(_ x1: Double, _ y1: Double, _ x2: Double, _ y2: Double, _ color: String) -> String {
+    static func stroke(_ x1: Double, _ y1: Double, _ x2: Double, _ y2: Double, _ color: String) -> String {
         "<line x1=\"\(Axis.round(x1))\" y1=\"\(Axis.round(y1))\" x2=\"\(Axis.round(x2))\" y2=\"\(Axis.round(y2))\" stroke=\"\(color)\"/>"
     }
 }

@@ -1,5 +1,6 @@
 // Figures of processes from the kernel: CPU time, memory, and the load of the rest of the machine.
 import Glibc
+import System
 
 enum Proc {
     static let ticksPerSecond = Double(sysconf(Int32(_SC_CLK_TCK)))
@@ -19,10 +20,22 @@ enum Proc {
 
     /// User and system time of all threads so far.
     static func cpuSeconds(_ pid: pid_t) -> Double {
-        guard let text = text("/proc/\(pid)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
-        let fields = text[end...].split(separator: " ")
-        guard fields.count > 13, let user = Double(fields[12]), let system = Double(fields[13]) else { return 0 }
-        return (user + system) / ticksPerSecond
+        var clock = clockid_t()
+        var time = timespec()
+        guard clock_getcpuclockid(pid, &clock) == 0, clock_gettime(clock, &time) == 0 else { return 0 }
+        return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
+    }
+
+    /// Whether this process has the socket that listens on an IPv4 address.
+    static func listens(_ pid: pid_t, on place: Endpoint) -> Bool {
+        let sockets = (text("/proc/\(pid)/net/tcp") ?? "").split(separator: "\n").compactMap { line -> String? in
+            let fields = line.split(separator: " ")
+            guard fields.count > 9, fields[3] == "0A" else { return nil }
+            let local = fields[1].split(separator: ":").map { Int($0, radix: 16) }
+            return local == [Int(inet_addr(place.host)), place.port] ? "socket:[\(fields[9])]" : nil
+        }
+        let files = "/proc/\(pid)/fd"
+        return Files.names(in: files).contains { sockets.contains(Files.readLink("\(files)/\($0)") ?? "") }
     }
 
     /// Bytes of `VmRSS` or `VmHWM`.

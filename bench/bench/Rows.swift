@@ -33,7 +33,7 @@ extension Report {
             })
     }
 
-    private static func text(_ head: String, _ rows: [String]) -> String {
+    static func text(_ head: String, _ rows: [String]) -> String {
         ([head] + rows).map { $0 + "\n" }.joined()
     }
 
@@ -67,7 +67,7 @@ extension Report {
     }
 
     /// A line divided into cells, and its place in the file.
-    private struct Row {
+    struct Row {
         var place: String
         var cells: [String]
 
@@ -96,7 +96,7 @@ extension Report {
         }
     }
 
-    private static func rows(_ path: String, _ head: String) throws -> [Row] {
+    static func rows(_ path: String, _ head: String) throws -> [Row] {
         guard access(path, F_OK) == 0 else { return [] }
         guard let text = Proc.text(path) else { throw BenchError.failed("\(path) cannot be read") }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)

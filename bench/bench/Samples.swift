@@ -3,6 +3,7 @@ import System
 
 extension Clock {
     static func nanoseconds() -> UInt64 { UInt64(steady()) }
+    static func seconds() -> Double { Double(steady()) / 1e9 }
 }
 
 /// Durations in nanoseconds.

@@ -26,20 +26,32 @@ enum Leftovers {
 
     static func add(_ pid: pid_t) { kept.withLock { _ = $0.processes.insert(pid) } }
     static func remove(_ pid: pid_t) { kept.withLock { _ = $0.processes.remove(pid) } }
-    static func folder(_ path: String) { kept.withLock { $0.folder = path } }
 
+    /// While this is set, the first signal only sets `isInterrupted`: the main thread has objects to remove on a server.
+    static let defersSignal = Atomic(false)
+    static let isInterrupted = Atomic(false)
+
+    /// Makes the folder for all data of this run. Must be called before any thread starts.
+    static func begin(in folder: String) throws -> String {
+        watchSignals()
+        let scratch = "\(folder)/tern-bench-\(getpid())"
+        guard mkdir(scratch, 0o700) == 0 else { throw BenchError.failed("\(scratch): errno \(errno)") }
+        kept.withLock { $0.folder = scratch }
+        return scratch
+    }
+
+    /// Holds the lock throughout, so that the main thread cannot exit while the signal's thread still removes.
     static func clear() {
-        let all = kept.withLock { kept in
-            defer { kept = Kept() }
-            return kept
+        kept.withLock { kept in
+            for pid in kept.processes { kill(pid, SIGKILL) }
+            for pid in kept.processes { waitpid(pid, nil, 0) }
+            if let folder = kept.folder { Process.remove(folder) }
+            kept = Kept()
         }
-        for pid in all.processes { kill(pid, SIGKILL) }
-        for pid in all.processes { waitpid(pid, nil, 0) }
-        if let folder = all.folder { Process.remove(folder) }
     }
 
     /// A separate thread receives the signals, so that no code runs in a signal handler.
-    static func watchSignals() {
+    private static func watchSignals() {
         var set = sigset_t()
         sigemptyset(&set)
         for signal in [SIGINT, SIGTERM, SIGHUP] { sigaddset(&set, signal) }
@@ -54,6 +66,10 @@ enum Leftovers {
                 for signal in [SIGINT, SIGTERM, SIGHUP] { sigaddset(&set, signal) }
                 var received: Int32 = 0
                 sigwait(&set, &received)
+                if Leftovers.defersSignal.load(ordering: .relaxed) {
+                    Leftovers.isInterrupted.store(true, ordering: .relaxed)
+                    sigwait(&set, &received)
+                }
                 Leftovers.clear()
                 _exit(128 + received)
             }, nil)
@@ -91,6 +107,28 @@ enum Process {
         kill(pid, signal)
         waitpid(pid, nil, 0)
         Leftovers.remove(pid)
+    }
+
+    /// Runs a program to its end; throws its output if it fails.
+    static func run(_ arguments: [String], output: String) throws {
+        let pid = try spawn(arguments, output: output)
+        var status: Int32 = 0
+        waitpid(pid, &status, 0)
+        Leftovers.remove(pid)
+        guard status == 0 else { throw BenchError.failed("\(arguments[0]) failed: \(Proc.text(output) ?? "")") }
+    }
+
+    static func hasEnded(_ pid: pid_t) -> Bool {
+        var state = siginfo_t()
+        return waitid(P_PID, id_t(pid), &state, WEXITED | WNOHANG | WNOWAIT) != 0 || state.si_signo != 0
+    }
+
+    /// A connection for each simulated node needs more than the usual 1,024 files. Started programs inherit the limit.
+    static func raiseFileLimit() {
+        var limit = rlimit()
+        getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+        limit.rlim_cur = limit.rlim_max
+        setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     }
 
     static func remove(_ folder: String) {

@@ -1,0 +1,160 @@
+// Three masters of Tern, or kube-apiserver over three members of etcd, started on loopback addresses of their own with
+// data on disk. No request goes to a port before the kernel shows that the started process listens on it.
+import Glibc
+import NIOCore
+import System
+
+final class ControlPlane {
+    struct Member {
+        let name: String
+        let place: Endpoint
+        let arguments: [String]
+        var pid: pid_t = 0
+    }
+    private static let startSecondsMax = 180.0
+    private let folder: String
+    /// Masters of one cluster use the same ports, so each gets an address.
+    private let hosts: [String]
+    private(set) var members: [Member] = []
+    private var endpoints: [Endpoint] = []
+
+    init(in scratch: String) throws {
+        folder = "\(scratch)/servers"
+        let network = "127.\(Int.random(in: 1...254)).\(Int.random(in: 1...254))"
+        hosts = (1...3).map { "\(network).\($0)" }
+        try Files.makeDirectory("\(folder)/pki", mode: 0o700)
+    }
+
+    var pids: [pid_t] { members.map(\.pid).filter { $0 != 0 } }
+
+    func end() {
+        for index in members.indices { kill(index) }
+        Process.remove(folder)
+    }
+
+    /// `graceSeconds`: for how long a node counts as ready without a renewal of its lease.
+    func startTern(_ program: String, graceSeconds: Int) throws {
+        let (port, peerPort) = (try Process.freePort(), try Process.freePort())
+        let cluster = hosts.enumerated().map { "m\($0 + 1)=https://\($1):\(peerPort)" }.joined(separator: ",")
+        endpoints = hosts.map { Endpoint(host: $0, port: port) }
+        for (index, place) in endpoints.enumerated() {
+            let name = "m\(index + 1)"
+            try add(
+                name, place,
+                [
+                    program, "master", "--name", name, "--data-dir", "\(folder)/\(name)", "--pki-dir", "\(folder)/pki",
+                    "--advertise-address", place.host, "--bind-address", place.host, "--secure-port", "\(port)",
+                    "--initial-cluster", cluster, "--node-monitor-grace-period", "\(graceSeconds)",
+                    "--cluster-cidr", "10.128.0.0/9", "--node-cidr-mask-size", "25"
+                ])
+        }
+        try waitUntilListening()
+    }
+
+    /// `programs`: a folder with kube-apiserver, and with etcd unless that is on the path.
+    func startUpstream(_ programs: String) throws {
+        let (port, storePort, peerPort) = (try Process.freePort(), try Process.freePort(), try Process.freePort())
+        let cluster = hosts.enumerated().map { "e\($0 + 1)=http://\($1):\(peerPort)" }.joined(separator: ",")
+        for (index, host) in hosts.enumerated() {
+            let (name, client, peer) = ("e\(index + 1)", "http://\(host):\(storePort)", "http://\(host):\(peerPort)")
+            try add(
+                name, Endpoint(host: host, port: storePort),
+                [
+                    Files.exists("\(programs)/etcd") ? "\(programs)/etcd" : "etcd", "--name=\(name)",
+                    "--data-dir=\(folder)/\(name)", "--listen-client-urls=\(client)",
+                    "--advertise-client-urls=\(client)", "--listen-peer-urls=\(peer)",
+                    "--initial-advertise-peer-urls=\(peer)", "--initial-cluster=\(cluster)"
+                ])
+        }
+        try certify("ca", "/CN=bench", [])
+        try certify("server", "/CN=kube-apiserver", signed + ["-addext", "subjectAltName=IP:\(hosts[0])"])
+        try waitUntilListening()
+        // kube-apiserver asks once, at its start, what this version of etcd can do: the members need their leader.
+        usleep(2_000_000)
+        let pki = "\(folder)/pki"
+        endpoints = [Endpoint(host: hosts[0], port: port)]
+        try add(
+            "kube-apiserver", endpoints[0],
+            [
+                "\(programs)/kube-apiserver", "--bind-address=\(hosts[0])", "--advertise-address=\(hosts[0])",
+                "--secure-port=\(port)", "--endpoint-reconciler-type=none", "--tls-cert-file=\(pki)/server.crt",
+                "--tls-private-key-file=\(pki)/server.key", "--client-ca-file=\(pki)/ca.crt",
+                "--authorization-mode=Node,RBAC", "--service-account-issuer=https://kubernetes.default.svc",
+                "--service-account-key-file=\(pki)/server.key", "--service-account-signing-key-file=\(pki)/server.key",
+                "--service-cluster-ip-range=10.96.0.0/16",
+                "--etcd-servers=" + hosts.map { "http://\($0):\(storePort)" }.joined(separator: ",")
+            ])
+        try waitUntilListening()
+    }
+
+    /// A client with the certificate of an administrator, once all servers are ready.
+    func administrator(on loop: any EventLoop) throws -> APIClient {
+        try certify("bench", "/O=system:masters/CN=bench", signed + ["-addext", "extendedKeyUsage=clientAuth"])
+        let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", identity: "\(folder)/pki/bench")
+        let client = APIClient(endpoints: endpoints, credentials: credentials, loop: loop)
+        for server in endpoints.indices { try client.askUntilRight(APIRequest(path: "/readyz"), server: server) }
+        for name in ["default", "kube-node-lease"] {
+            try client.askUntilRight(APIRequest(path: "/api/v1/namespaces/\(name)"))
+        }
+        return client
+    }
+
+    /// A client with the token of a new ServiceAccount, whose rights come from RBAC.
+    func account(madeBy admin: APIClient) throws -> APIClient {
+        let (accounts, rbac) = ("/api/v1/namespaces/default/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1")
+        try admin.ask(.create(accounts, Manifests.named("bench")))
+        try admin.ask(.create("\(rbac)/clusterroles", Manifests.role))
+        try admin.ask(.create("\(rbac)/clusterrolebindings", Manifests.binding))
+        let answer = try admin.ask(.create("\(accounts)/bench/token", #"{"spec":{"expirationSeconds":86400}}"#))
+        let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", token: try answer.string("token"))
+        let client = APIClient(endpoints: endpoints, credentials: credentials, loop: admin.loop)
+        for server in endpoints.indices { try client.askUntilRight(.list("/api/v1/nodes"), server: server) }
+        return client
+    }
+
+    func kill(_ index: Int) {
+        guard members[index].pid != 0 else { return }
+        Process.end(members[index].pid, SIGKILL)
+        members[index].pid = 0
+    }
+
+    func start(_ index: Int) throws {
+        members[index].pid = try Process.spawn(members[index].arguments, output: log(members[index]))
+    }
+
+    /// The last log lines of the members, for the report of a failure.
+    var lastWords: String {
+        members.map { member in
+            let lines = (Proc.text(log(member)) ?? "").split(separator: "\n").suffix(3)
+            return "\(member.name): \(lines.joined(separator: " | ").suffix(900))"
+        }.joined(separator: "\n")
+    }
+
+    private func log(_ member: Member) -> String { "\(folder)/\(member.name).log" }
+
+    private func add(_ name: String, _ place: Endpoint, _ arguments: [String]) throws {
+        members.append(Member(name: name, place: place, arguments: arguments))
+        try start(members.count - 1)
+    }
+
+    private func waitUntilListening() throws {
+        let deadline = Clock.seconds() + Self.startSecondsMax
+        while let late = members.first(where: { !Proc.listens($0.pid, on: $0.place) }) {
+            guard Clock.seconds() < deadline, !pids.contains(where: Process.hasEnded) else {
+                throw BenchError.failed("\(late.name) does not listen on \(late.place)")
+            }
+            usleep(100_000)
+        }
+    }
+
+    private var signed: [String] {
+        ["-CA", "\(folder)/pki/ca.crt", "-CAkey", "\(folder)/pki/ca.key", "-addext", "basicConstraints=CA:FALSE"]
+    }
+
+    private func certify(_ name: String, _ subject: String, _ options: [String]) throws {
+        let files = ["-keyout", "\(folder)/pki/\(name).key", "-out", "\(folder)/pki/\(name).crt"]
+        try Process.run(
+            ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", subject] + files + options,
+            output: "\(folder)/openssl.log")
+    }
+}
