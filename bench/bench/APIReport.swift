@@ -132,7 +132,8 @@ struct APIReport {
     }
 
     private func box(_ x: Double, _ y: Double, _ width: Double, _ color: String) -> String {
-        #"<rect x="\#(Axis.round(x))" y="\#(Axis.round(y))" width="\#(Axis.round(width))" height="11" fill="\#(color)"/>"#
+        let place = #"x="\#(Axis.round(x))" y="\#(Axis.round(y))""#
+        return #"<rect \#(place) width="\#(Axis.round(width))" height="11" fill="\#(color)"/>"#
     }
 }
 

@@ -204,7 +204,7 @@ final class APISession: @unchecked Sendable {
         return pid
     }
 
-    /// Until the servers use less than 0.15 cores, at most for `seconds`: work left by one row must not count for the next.
+    /// Waits until the servers use less than 0.15 cores, so that work left by one row does not count for the next.
     func waitForRest(seconds: Double) {
         let deadline = Clock.seconds() + seconds
         var used: Usage

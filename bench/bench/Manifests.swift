@@ -16,8 +16,8 @@ enum Manifests {
         """
     }
 
-    /// About 1.5 KB as a server returns it without `managedFields`. It tolerates every taint if it names a node, so that
-    /// it stays on a node without a kubelet.
+    /// About 1.5 KB as a server returns it without `managedFields`. It tolerates every taint if it names a node, so
+    /// that it stays on a node without a kubelet.
     static func pod(_ name: String, group: Int, node: String?) -> String {
         let place = node.map { #""nodeName":"\#($0)","tolerations":[{"operator":"Exists"}],"# } ?? ""
         return """
@@ -25,7 +25,8 @@ enum Manifests {
             "app.kubernetes.io/component":"web","group":"g\(group)","pod-template-hash":"7c9d8f6b54"},\
             "annotations":{"example.com/mark":"\(MarkCounter.mark)","prometheus.io/port":"9090"}},\
             "spec":{\(place)"serviceAccountName":"bench","automountServiceAccountToken":false,\
-            "terminationGracePeriodSeconds":0,"containers":[{"name":"web","image":"registry.example.com/shop/web:1.4.2",\
+            "terminationGracePeriodSeconds":0,\
+            "containers":[{"name":"web","image":"registry.example.com/shop/web:1.4.2",\
             "args":["--listen=:8080"],"ports":[{"name":"http","containerPort":8080}],\
             "env":[{"name":"LOG_LEVEL","value":"info"},\
             {"name":"POD_NAME","valueFrom":{"fieldRef":{"fieldPath":"metadata.name"}}}],\

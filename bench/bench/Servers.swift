@@ -27,7 +27,7 @@ enum Leftovers {
     static func add(_ pid: pid_t) { kept.withLock { _ = $0.processes.insert(pid) } }
     static func remove(_ pid: pid_t) { kept.withLock { _ = $0.processes.remove(pid) } }
 
-    /// While this is set, the first signal only sets `isInterrupted`: the main thread has objects to remove on a server.
+    /// While this is set, the first signal only sets `isInterrupted`: the main thread must clean up a server.
     static let defersSignal = Atomic(false)
     static let isInterrupted = Atomic(false)
 
