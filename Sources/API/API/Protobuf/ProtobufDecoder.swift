@@ -37,36 +37,6 @@ extension SchemaTable {
     }
 }
 
-/// runtime.Unknown.
-struct ProtobufEnvelope {
-    private(set) var apiVersion = ""
-    private(set) var kind = ""
-    private(set) var contentType = ""
-    private(set) var body: ArraySlice<UInt8> = []
-
-    init(_ bytes: [UInt8]) throws(ProtobufError) {
-        var reader = ProtobufReader(bytes.dropFirst(SchemaTable.protobufMagic.count))
-        while try reader.next() {
-            guard reader.wireType == .bytes else { continue }
-            switch reader.field {
-            case 1: try readType(reader.message())
-            case 2: body = try reader.slice()
-            case 4: contentType = try reader.string()
-            default: break
-            }
-        }
-    }
-
-    private mutating func readType(_ message: ProtobufReader) throws(ProtobufError) {
-        var reader = message
-        while try reader.next() {
-            guard reader.wireType == .bytes else { continue }
-            if reader.field == 1 { apiVersion = try reader.string() }
-            if reader.field == 2 { kind = try reader.string() }
-        }
-    }
-}
-
 struct ProtobufDecoder {
     let table: SchemaTable
     private static let depthMax = 128
@@ -100,59 +70,61 @@ struct ProtobufDecoder {
         while try reader.next() {
             switch node.targets[reader.field] {
             case .inline(let inner): try read(try reader.slice(), inner, schema, depth + 1, into: &message)
-            case .field(let index): try set(schema.fields[index], &reader, depth, in: &message)
+            case .field(let index):
+                try set(schema.fields[index].name, schema.fields[index].type, &reader, depth, in: &message)
             case nil: break
             }
         }
     }
 
     private func set(
-        _ field: FieldSchema, _ reader: inout ProtobufReader, _ depth: Int, in message: inout Message
+        _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int, in message: inout Message
     ) throws(ProtobufError) {
-        switch field.type {
+        switch type {
         case .list(let element):
-            let items = try elements(&reader, element, field, depth)
-            message.object.modify(field.name, default: .array([])) { list in
+            let items = try elements(&reader, element, name, depth)
+            message.object.modify(name, default: .array([])) { list in
                 guard case .array(var values) = list else { return }
                 list = .null
                 values += items
                 list = .array(values)
             }
         case .map(let element):
-            let entry = try mapEntry(&reader, element, field, depth)
-            if message.object.index(of: field.name) == nil { message.maps.append(field.name) }
-            message.object.modify(field.name, default: .object([:])) { map in
+            let entry = try mapEntry(&reader, element, name, depth)
+            if message.object.index(of: name) == nil { message.maps.append(name) }
+            message.object.modify(name, default: .object([:])) { map in
                 guard case .object(var entries) = map else { return }
                 map = .null
                 entries.appendUnchecked(entry)
                 map = .object(entries)
             }
         default:
-            let decoded = try value(&reader, field.type, field, depth)
-            if !decoded.isNull { message.object[field.name] = decoded }
+            let decoded = try value(&reader, type, name, depth)
+            if !decoded.isNull { message.object[name] = decoded }
         }
     }
 
     /// One element; several when numbers are packed.
     private func elements(
-        _ reader: inout ProtobufReader, _ type: FieldType, _ field: FieldSchema, _ depth: Int
+        _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> [JSON] {
-        guard reader.wireType == .bytes, [.int32, .int64, .bool].contains(type) else {
-            return [try value(&reader, type, field, depth)]
+        switch (type, reader.wireType) {
+        case (.int32, .bytes), (.int64, .bytes), (.bool, .bytes):
+            var values: [JSON] = []
+            try reader.packedInts { values.append(Self.number($0, type)) }
+            return values
+        default: return [try value(&reader, type, name, depth)]
         }
-        var values: [JSON] = []
-        try reader.packedInts { values.append(Self.number($0, type)) }
-        return values
     }
 
     private func mapEntry(
-        _ reader: inout ProtobufReader, _ type: FieldType, _ field: FieldSchema, _ depth: Int
+        _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSONObject.Member {
         var parts = try reader.message()
         var entry = JSONObject.Member(key: "", value: Self.absent(type))
         while try parts.next() {
             if parts.field == 1, parts.wireType == .bytes { entry.key = try string(parts.slice()) }
-            if parts.field == 2 { entry.value = try mapValue(&parts, type, field, depth) }
+            if parts.field == 2 { entry.value = try mapValue(&parts, type, name, depth) }
         }
         return entry
     }
@@ -167,14 +139,14 @@ struct ProtobufDecoder {
     }
 
     private func mapValue(
-        _ reader: inout ProtobufReader, _ type: FieldType, _ field: FieldSchema, _ depth: Int
+        _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSON {
-        guard case .list(let element) = type else { return try value(&reader, type, field, depth) }
+        guard case .list(let element) = type else { return try value(&reader, type, name, depth) }
         // A list inside a map is a message of its own with the items as field 1 (ExtraValue).
         var list = try reader.message()
         var items: [JSON] = []
         while try list.next() {
-            if list.field == 1 { items += try elements(&list, element, field, depth + 1) }
+            if list.field == 1 { items += try elements(&list, element, name, depth + 1) }
         }
         return .array(items)
     }
@@ -183,7 +155,7 @@ struct ProtobufDecoder {
 // Values.
 extension ProtobufDecoder {
     private func value(
-        _ reader: inout ProtobufReader, _ type: FieldType, _ field: FieldSchema, _ depth: Int
+        _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSON {
         switch (type, reader.wireType) {
         case (.reference(let id), .bytes):
@@ -199,7 +171,7 @@ extension ProtobufDecoder {
         case (.raw, .bytes): return try raw(reader.message())
         case (.either(let id, let other), .bytes):
             return try either(reader.message(), table.type(id), other, depth)
-        default: throw ProtobufError(message: "proto: wrong wireType for field \(field.name)")
+        default: throw ProtobufError(message: "proto: wrong wireType for field \(name)")
         }
     }
 
@@ -212,9 +184,12 @@ extension ProtobufDecoder {
     }
 
     private func string(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> String {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw ProtobufError(message: "proto: invalid UTF-8 in string")
+        // The validating initialiser is generic and slow, and nearly all text is ASCII.
+        let text = bytes.withUnsafeBufferPointer { bytes -> String? in
+            if bytes.reduce(0, |) < 0x80 { return String(decoding: bytes, as: UTF8.self) }
+            return String(validating: bytes, as: UTF8.self)
         }
+        guard let text else { throw ProtobufError(message: "proto: invalid UTF-8 in string") }
         return text
     }
 

@@ -1,5 +1,5 @@
 // Trees → protobuf bodies by the schema table, with upstream's envelope. Fields go out by number; absent members are
-// left out.
+// left out. The tests of `ProtobufTranscoder` compare it with this encoder, so the two share no code that writes.
 import Protobuf
 
 extension SchemaTable {
@@ -17,7 +17,7 @@ extension SchemaTable {
         var type = ProtobufWriter()
         type.field(1, string: object.apiVersion)
         type.field(2, string: object.kind)
-        var envelope = ProtobufWriter()
+        var envelope = ProtobufWriter(capacity: type.bytes.count + (body?.count ?? 0) + 24)
         envelope.field(1, bytes: type.bytes)
         envelope.field(2, bytes: body ?? [])
         envelope.field(3, bytes: [])
@@ -25,12 +25,17 @@ extension SchemaTable {
         return Self.protobufMagic + envelope.bytes
     }
 
+    /// The message of a definition, without an envelope.
+    package func encodeProtobuf(_ object: JSONObject, as schema: TypeSchema) throws(ProtobufError) -> [UInt8] {
+        try ProtobufEncoder(table: self).message(object, schema)
+    }
+
     private func whole(_ object: JSON, _ kind: GroupVersionKind) throws(ProtobufError) -> [UInt8] {
         guard let schema = type(of: kind), !schema.wire.targets.isEmpty else {
             throw ProtobufError(
                 message: "object *\(kind.version).\(kind.kind) does not implement the protobuf marshalling interface")
         }
-        return try ProtobufEncoder(table: self).message(object.object ?? [:], schema.wire, schema)
+        return try ProtobufEncoder(table: self).message(object.object ?? [:], schema)
     }
 
     /// `PartialObjectMetadata` and its list, which no definition describes; nil for other kinds.
@@ -54,7 +59,7 @@ extension SchemaTable {
         var writer = ProtobufWriter()
         if let schema = type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(name)") {
             let members = object["metadata"]?.object ?? [:]
-            writer.field(number, bytes: try ProtobufEncoder(table: self).message(members, schema.wire, schema))
+            writer.field(number, bytes: try ProtobufEncoder(table: self).message(members, schema))
         }
         return writer.bytes
     }
@@ -63,25 +68,39 @@ extension SchemaTable {
 struct ProtobufEncoder {
     let table: SchemaTable
 
-    func message(_ object: JSONObject, _ node: WireNode, _ schema: TypeSchema) throws(ProtobufError) -> [UInt8] {
-        // Each member is looked up once: objects have few of the many fields of their type.
-        var values = [JSON?](repeating: nil, count: schema.fields.count)
-        for member in object where !member.value.isNull {
-            if let index = schema.index(of: member.key) { values[index] = member.value }
+    /// A member that is written: its place in the message, among the fields and in the object.
+    private typealias Present = (rank: Int, field: Int, member: Int)
+
+    func message(_ object: JSONObject, _ schema: TypeSchema) throws(ProtobufError) -> [UInt8] {
+        // The loop is over the members, because objects have few of the many fields of their type.
+        var present: [Present] = []
+        present.reserveCapacity(object.count)
+        for place in object.members.indices where !object.members[place].value.isNull {
+            guard let index = schema.index(of: object.members[place].key), let rank = schema.wireRanks[index] else {
+                continue
+            }
+            present.append((rank, index, place))
         }
-        return try message(values, node, schema)
+        present.sort { $0.rank < $1.rank }
+        return try fields(present[...], of: object, schema, level: 0)
     }
 
-    /// `values` stand in the order of the type's fields.
-    private func message(_ values: [JSON?], _ node: WireNode, _ schema: TypeSchema) throws(ProtobufError) -> [UInt8] {
-        var writer = ProtobufWriter()
-        for (number, target) in node.ordered {
-            switch target {
-            case .inline(let inner):
-                let bytes = try message(values, inner, schema)
+    /// `level`: the number of embedded messages around these fields.
+    private func fields(
+        _ present: ArraySlice<Present>, of object: JSONObject, _ schema: TypeSchema, level: Int
+    ) throws(ProtobufError) -> [UInt8] {
+        var writer = ProtobufWriter(capacity: 32 * present.count)
+        var rest = present
+        while let first = rest.first {
+            let number = schema.fields[first.field].protoPath[level]
+            if schema.fields[first.field].protoPath.count == level + 1 {
+                try write(object.members[first.member].value, schema.fields[first.field].type, number, &writer)
+                rest = rest.dropFirst()
+            } else {
+                let group = rest.prefix { schema.fields[$0.field].protoPath[level] == number }
+                let bytes = try fields(group, of: object, schema, level: level + 1)
                 if !bytes.isEmpty { writer.field(number, bytes: bytes) }
-            case .field(let index):
-                if let value = values[index] { try write(value, schema.fields[index].type, number, &writer) }
+                rest = rest.dropFirst(group.count)
             }
         }
         return writer.bytes
@@ -106,7 +125,7 @@ struct ProtobufEncoder {
             for member in object { try writeEntry(member, element, number, &writer) }
         case (.reference(let id), .object(let object)):
             let schema = table.type(id)
-            writer.field(number, bytes: try message(object, schema.wire, schema))
+            writer.field(number, bytes: try message(object, schema))
         case (.either(let id, let other), _):
             writer.field(number, bytes: try either(value, table.type(id), other))
         default: writer.field(number, bytes: try small(value, type))
@@ -121,10 +140,10 @@ struct ProtobufEncoder {
         case (.flag, .bool(let flag)): writer.field(1, varint: flag ? 1 : 0)
         case (.flag, .object(let object)):
             writer.field(1, varint: 1)
-            writer.field(2, bytes: try message(object, schema.wire, schema))
-        case (_, .object(let object)): writer.field(1, bytes: try message(object, schema.wire, schema))
+            writer.field(2, bytes: try message(object, schema))
+        case (_, .object(let object)): writer.field(1, bytes: try message(object, schema))
         case (.list, .array(let values)):
-            for item in values { writer.field(2, bytes: try message(item.object ?? [:], schema.wire, schema)) }
+            for item in values { writer.field(2, bytes: try message(item.object ?? [:], schema)) }
         case (.strings, .array(let values)):
             for item in values { try write(item, .string, 2, &writer) }
         default: throw mismatch(value, .either(schema.id, or: other))
@@ -135,7 +154,7 @@ struct ProtobufEncoder {
     private func writeEntry(
         _ member: JSONObject.Member, _ element: FieldType, _ number: UInt32, _ writer: inout ProtobufWriter
     ) throws(ProtobufError) {
-        var entry = ProtobufWriter()
+        var entry = ProtobufWriter(capacity: 64)
         entry.field(1, string: member.key)
         if case .list(let item) = element {
             var items = ProtobufWriter()
@@ -149,7 +168,7 @@ struct ProtobufEncoder {
 
     /// The bytes of values that are small messages, or bytes themselves.
     private func small(_ value: JSON, _ type: FieldType) throws(ProtobufError) -> [UInt8] {
-        var writer = ProtobufWriter()
+        var writer = ProtobufWriter(capacity: 24)
         switch (type, value) {
         case (.bytes, .string(let text)):
             do throws(Base64Error) { return try Base64.decode(text) } catch { throw mismatch(value, type) }

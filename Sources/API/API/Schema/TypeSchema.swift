@@ -81,6 +81,8 @@ package final class TypeSchema: Sendable {
     private let indexes: [String: Int]
     /// Field numbers to fields.
     package let wire: WireNode
+    /// For each field, its place in a written message; nil for a field without a number.
+    let wireRanks: [Int?]
 
     init(id: TypeID, name: String, fields: [FieldSchema]) {
         self.id = id
@@ -91,6 +93,9 @@ package final class TypeSchema: Sendable {
         goType = parts.suffix(2).joined(separator: ".")
         indexes = Dictionary(fields.enumerated().map { ($1.name, $0) }, uniquingKeysWith: { first, _ in first })
         wire = WireNode(fields)
+        let written = fields.indices.filter { !fields[$0].protoPath.isEmpty }
+            .sorted { fields[$0].protoPath.lexicographicallyPrecedes(fields[$1].protoPath) }
+        wireRanks = fields.indices.map(written.firstIndex)
     }
 
     package func field(_ name: String) -> FieldSchema? { indexes[name].map { fields[$0] } }
@@ -105,20 +110,9 @@ package struct WireNode: Sendable {
     }
 
     package private(set) var targets: [UInt32: Target] = [:]
-    /// The same by number, as a message is written.
-    private(set) var ordered: [(number: UInt32, target: Target)] = []
 
     init(_ fields: [FieldSchema]) {
         for (index, field) in fields.enumerated() where !field.protoPath.isEmpty { insert(field.protoPath[...], index) }
-        order()
-    }
-
-    private mutating func order() {
-        for case (let number, .inline(var child)) in targets {
-            child.order()
-            targets[number] = .inline(child)
-        }
-        ordered = targets.sorted { $0.key < $1.key }.map { (number: $0.key, target: $0.value) }
     }
 
     private init() {}

@@ -1,0 +1,62 @@
+// The envelope of every protobuf body: `k8s\0`, then runtime.Unknown with apiVersion, kind and the message. It is read
+// as a whole, and written in parts, so that a large message need not be copied into it. Pure. Hostile bytes end in an
+// error.
+import Protobuf
+
+/// runtime.Unknown.
+package struct ProtobufEnvelope {
+    private(set) var apiVersion = ""
+    private(set) var kind = ""
+    private(set) var contentType = ""
+    private(set) var body: ArraySlice<UInt8> = []
+
+    init(_ bytes: [UInt8]) throws(ProtobufError) {
+        var reader = ProtobufReader(bytes.dropFirst(SchemaTable.protobufMagic.count))
+        while try reader.next() {
+            guard reader.wireType == .bytes else { continue }
+            switch reader.field {
+            case 1: try readType(reader.message())
+            case 2: body = try reader.slice()
+            case 4: contentType = try reader.string()
+            default: break
+            }
+        }
+    }
+
+    private mutating func readType(_ message: ProtobufReader) throws(ProtobufError) {
+        var reader = message
+        while try reader.next() {
+            guard reader.wireType == .bytes else { continue }
+            if reader.field == 1 { apiVersion = try reader.string() }
+            if reader.field == 2 { kind = try reader.string() }
+        }
+    }
+}
+
+// Writing: `head`, the message as field `bodyField`, `tail`.
+extension ProtobufEnvelope {
+    package static let bodyField: UInt32 = 2
+    /// The size of `bodyHead` at most.
+    package static let bodyHeadBytesMax = 11
+    /// Content encoding and content type, both empty.
+    package static let tail: [UInt8] = [0x1A, 0, 0x22, 0]
+
+    /// All that stands before the field of the message.
+    package static func head(apiVersion: String, kind: String) -> [UInt8] {
+        var output = WireBuffer(capacity: 128)
+        output.append(SchemaTable.protobufMagic, count: SchemaTable.protobufMagic.count)
+        let type = output.open(1)
+        output.field(1, string: apiVersion)
+        output.field(2, string: kind)
+        output.close(type)
+        return Array(output.bytes)
+    }
+
+    /// Tag and length of a message of this size.
+    package static func bodyHead(bytes: Int) -> [UInt8] {
+        var output = WireBuffer(capacity: 32)
+        output.varint(UInt64(bodyField) << 3 | 2)
+        output.varint(UInt64(bytes))
+        return Array(output.bytes)
+    }
+}

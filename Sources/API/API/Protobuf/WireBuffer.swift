@@ -1,0 +1,127 @@
+// Protobuf bytes in one buffer that grows. A nested message is written in place: `open` leaves one byte for its length,
+// and `close` moves the content when the length needs more. It must never write beyond its capacity: every write
+// reserves its room first.
+
+struct WireBuffer: ~Copyable {
+    private(set) var base: UnsafeMutablePointer<UInt8>
+    private(set) var count = 0
+    private var capacity: Int
+    private static let varintBytesMax = 10
+
+    init(capacity: Int) {
+        self.capacity = capacity
+        base = .allocate(capacity: capacity)
+    }
+
+    deinit { base.deallocate() }
+
+    /// Valid until the next write.
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
+
+    mutating func removeAll() { count = 0 }
+
+    @inline(__always)
+    mutating func reserve(_ more: Int) {
+        if more > capacity &- count { grow(more) }
+    }
+
+    @inline(never)
+    private mutating func grow(_ more: Int) {
+        capacity = max(2 * capacity, count + more)
+        let larger = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
+        larger.initialize(from: base, count: count)
+        base.deallocate()
+        base = larger
+    }
+
+    @inline(__always)
+    mutating func append(_ byte: UInt8) {
+        reserve(1)
+        base[count] = byte
+        count &+= 1
+    }
+
+    /// Appends bytes from outside of this buffer.
+    @inline(__always)
+    mutating func append(_ source: UnsafePointer<UInt8>, count more: Int) {
+        reserve(more)
+        (base + count).initialize(from: source, count: more)
+        count &+= more
+    }
+
+    mutating func append(_ source: UnsafeRawBufferPointer) {
+        if let start = source.baseAddress { append(start.assumingMemoryBound(to: UInt8.self), count: source.count) }
+    }
+
+    /// Appends a copy of bytes of this buffer.
+    @inline(__always)
+    mutating func appendCopy(of range: Range<Int>) {
+        reserve(range.count)
+        append(base + range.lowerBound, count: range.count)
+    }
+
+    /// Removes bytes; those behind them move up.
+    mutating func remove(_ range: Range<Int>) {
+        (base + range.lowerBound).update(from: base + range.upperBound, count: count - range.upperBound)
+        count -= range.count
+    }
+
+    @inline(__always)
+    mutating func field(_ number: UInt32, varint value: UInt64) {
+        varint(UInt64(number) << 3)
+        varint(value)
+    }
+
+    mutating func field(_ number: UInt32, double value: Double) {
+        varint(UInt64(number) << 3 | 1)
+        withUnsafeBytes(of: value.bitPattern.littleEndian) { append($0) }
+    }
+
+    mutating func field(_ number: UInt32, string value: String) {
+        var value = value
+        let start = open(number)
+        value.withUTF8 { append(UnsafeRawBufferPointer($0)) }
+        close(start)
+    }
+
+    /// Begins a length-delimited field. Returns the offset of its content, for `close`.
+    @inline(__always)
+    mutating func open(_ number: UInt32) -> Int {
+        varint(UInt64(number) << 3 | 2)
+        append(0)
+        return count
+    }
+
+    @inline(__always)
+    mutating func close(_ start: Int) {
+        let length = count &- start
+        if length < 0x80 { base[start &- 1] = UInt8(truncatingIfNeeded: length) } else { closeLong(start, length) }
+    }
+
+    private mutating func closeLong(_ start: Int, _ length: Int) {
+        let more = (Int.bitWidth - length.leadingZeroBitCount - 1) / 7
+        reserve(more)
+        (base + start + more).update(from: base + start, count: length)
+        _ = Self.put(UInt64(length), at: base + start - 1)
+        count += more
+    }
+
+    @inline(__always)
+    mutating func varint(_ value: UInt64) {
+        reserve(Self.varintBytesMax)
+        count &+= Self.put(value, at: base + count)
+    }
+
+    /// Returns the number of bytes.
+    @inline(__always)
+    private static func put(_ value: UInt64, at target: UnsafeMutablePointer<UInt8>) -> Int {
+        var (rest, written) = (value, 0)
+        while rest >= 0x80 {
+            target[written] = UInt8(truncatingIfNeeded: rest) | 0x80
+            rest >>= 7
+            written &+= 1
+        }
+        target[written] = UInt8(truncatingIfNeeded: rest)
+        return written &+ 1
+    }
+}
