@@ -34,6 +34,16 @@ private let loads: [Load] = [
         let bytes = try table.encodeProtobuf(tree)
         return { _ = try table.decodeProtobuf(bytes) }
     },
+    Load(testDescription: "JSON to protobuf, a map and a list out of order") { count in
+        let schema = try #require(table.type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"))
+        let owners = keys(count).map { ["uid": .string($0), "name": "\u{FC}\n"] as JSON }
+        let text = (["ownerReferences": .array(owners), "labels": map(keys(count))] as JSON).serialized()
+        return {
+            var transcoder = ProtobufTranscoder(schema, in: table)
+            text.withUnsafeBytes { transcoder.add($0) }
+            try transcoder.finish(asField: 1) { _ in }
+        }
+    },
     Load(testDescription: "stringData of a Secret") { count in
         let tree: JSON = ["kind": "Secret", "apiVersion": "v1", "stringData": map(keys(count))]
         return {

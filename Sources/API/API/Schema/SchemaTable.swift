@@ -51,6 +51,9 @@ package final class SchemaTable: Sendable {
     /// The definition behind a reference; parsed once.
     package func type(_ id: TypeID) -> TypeSchema { shapes.type(id) }
 
+    /// The protobuf fields of a definition; compiled once, valid as long as this table.
+    func layout(_ id: TypeID) -> UnsafePointer<WireLayout> { shapes.layouts.layout(id, self) }
+
     /// The full names of all definitions, in table order.
     package var definitions: [String] { shapes.names }
 }
@@ -60,6 +63,7 @@ private final class DefinitionTable: Sendable {
     let names: [String]
     let ids: [String: TypeID]
     let ofKind: [GroupVersionKind: TypeID]
+    let layouts = WireLayouts()
     private let spans: [Range<Int>]
     private let parsed: Mutex<[TypeSchema?]>
 

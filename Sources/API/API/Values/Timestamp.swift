@@ -29,7 +29,11 @@ package enum Timestamp {
 
     /// Exact: whole seconds since 1970 and nanoseconds.
     package static func parts(_ text: String) -> (seconds: Int64, nanoseconds: Int64)? {
-        let bytes = Array(text.utf8)
+        var text = text
+        return text.withUTF8 { parts(utf8: $0) }
+    }
+
+    static func parts(utf8 bytes: UnsafeBufferPointer<UInt8>) -> (seconds: Int64, nanoseconds: Int64)? {
         guard (20...40).contains(bytes.count), bytes[4] == 45, bytes[7] == 45, bytes[10] | 0x20 == 0x74,
             bytes[13] == 58, bytes[16] == 58,
             let year = number(bytes, 0..<4), let month = number(bytes, 5..<7), let day = number(bytes, 8..<10),
@@ -52,7 +56,7 @@ package enum Timestamp {
         return (Int64(whole), min(999_999, Int64((seconds - whole) * 1e6)))
     }
 
-    private static func number(_ bytes: [UInt8], _ range: Range<Int>) -> Int64? {
+    private static func number(_ bytes: UnsafeBufferPointer<UInt8>, _ range: Range<Int>) -> Int64? {
         guard range.upperBound <= bytes.count else { return nil }
         var value: Int64 = 0
         for byte in bytes[range] {
@@ -62,7 +66,7 @@ package enum Timestamp {
         return value
     }
 
-    private static func fraction(_ bytes: [UInt8], _ at: inout Int) -> Int64? {
+    private static func fraction(_ bytes: UnsafeBufferPointer<UInt8>, _ at: inout Int) -> Int64? {
         guard at < bytes.count, bytes[at] == 46 else { return 0 }
         at += 1
         var value: Int64 = 0
@@ -77,7 +81,7 @@ package enum Timestamp {
     }
 
     /// Seconds east of Greenwich.
-    private static func zone(_ bytes: [UInt8], _ at: Int) -> Int64? {
+    private static func zone(_ bytes: UnsafeBufferPointer<UInt8>, _ at: Int) -> Int64? {
         guard at < bytes.count else { return nil }
         if bytes[at] | 0x20 == 0x7A { return at == bytes.count - 1 ? 0 : nil }
         guard bytes[at] == 43 || bytes[at] == 45, bytes.count == at + 6, bytes[at + 3] == 58,

@@ -1,0 +1,60 @@
+// JSON text → protobuf without a tree, for answers from stored objects. The bytes are those of `encodeProtobuf` for the
+// parsed text. Text that the single pass does not take (spaces, a quantity as a number, more than 64 levels) goes
+// through the parser and the tree encoder, which also name every fault. One transcoder serves all items of a list, so
+// that an item allocates nothing. Pure.
+import Protobuf
+
+/// Transcodes objects of one definition.
+package struct ProtobufTranscoder: ~Copyable {
+    /// Keeps the memory of `layout` alive.
+    private let table: SchemaTable
+    private let schema: TypeSchema
+    private let layout: UnsafePointer<WireLayout>
+    private var input = WireBuffer(capacity: 4096)
+    private var transcription = Transcription()
+    /// How many objects went through a tree.
+    package private(set) var treeCount = 0
+
+    /// `schema` must be a definition of `table`.
+    package init(_ schema: TypeSchema, in table: SchemaTable) {
+        self.table = table
+        self.schema = schema
+        layout = table.layout(schema.id)
+    }
+
+    /// Adds a part of the text of the next object.
+    package mutating func add(_ text: UnsafeRawBufferPointer) { input.append(text) }
+
+    /// Takes the added text, and calls `body` with its message as field `number`. With `inner`, that field is a message
+    /// whose field `inner` is the object. The bytes are valid only during the call.
+    package mutating func finish(
+        asField number: UInt32, inner: UInt32? = nil, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(ProtobufError) {
+        try transcode(number, inner)
+        body(transcription.output.bytes)
+    }
+
+    private mutating func transcode(_ number: UInt32, _ inner: UInt32?) throws(ProtobufError) {
+        let count = input.count
+        for _ in 0..<CompactText.paddingBytes { input.append(0) }
+        defer { input.removeAll() }
+        transcription.output.removeAll()
+        let outer = transcription.output.open(number)
+        let start = inner.map { transcription.output.open($0) } ?? outer
+        do { try transcription.run(CompactText(padded: input.base, count: count), layout) } catch {
+            treeCount += 1
+            transcription.output.remove(start..<transcription.output.count)
+            let bytes = try throughTree(UnsafeRawBufferPointer(start: input.base, count: count))
+            transcription.output.append(bytes, count: bytes.count)
+        }
+        if inner != nil { transcription.output.close(start) }
+        transcription.output.close(outer)
+    }
+
+    private func throughTree(_ text: UnsafeRawBufferPointer) throws(ProtobufError) -> [UInt8] {
+        let tree: JSON
+        do { tree = try JSON.parse(text) } catch { throw ProtobufError(message: error.message) }
+        guard let object = tree.object else { throw ProtobufError(message: "cannot encode \(Go.jsonType(tree))") }
+        return try table.encodeProtobuf(object, as: schema)
+    }
+}

@@ -1,0 +1,168 @@
+// The fields of protobuf messages as flat tables in memory that never moves: a reader of JSON text finds a field by the
+// bytes of its name, without a String, a lock or a reference count. A definition is compiled when it is first asked
+// for, with all definitions that it refers to. A table must never change after `WireLayouts.layout` has returned it.
+import Glibc
+import Synchronization
+
+/// The fields of one message, in the order in which they are written. Valid as long as its `SchemaTable`.
+struct WireLayout {
+    /// A set of fields is a 64-bit mask. A message with more fields has no table: `isComplete` is false.
+    static let fieldsMax = 64
+    fileprivate static let bucketCount = 256
+
+    fileprivate(set) var fields: UnsafeMutableBufferPointer<WireField> = .init(start: nil, count: 0)
+    /// Whether the table describes all fields that have a number.
+    fileprivate(set) var isComplete = false
+    /// Open addressing by the hash of a name: the index of a field plus one, or 0.
+    fileprivate let buckets: UnsafeMutablePointer<UInt8>
+
+    /// The index of the field with a name.
+    @inline(__always)
+    func index(of name: UnsafePointer<UInt8>, count: Int) -> Int? {
+        guard count > 0 else { return nil }
+        var bucket = Self.hash(name, count)
+        while buckets[Int(bucket)] != 0 {
+            let index = Int(buckets[Int(bucket)]) &- 1
+            if fields[index].nameBytes == count, memcmp(fields[index].name, name, count) == 0 { return index }
+            bucket &+= 1
+        }
+        return nil
+    }
+
+    @inline(__always)
+    fileprivate static func hash(_ name: UnsafePointer<UInt8>, _ count: Int) -> UInt8 {
+        UInt8(truncatingIfNeeded: count) &* 29 &+ name[0] &* 11 &+ name[count &- 1] &* 5 &+ name[count >> 1]
+    }
+}
+
+/// One field of a `WireLayout`.
+struct WireField {
+    enum Shape: UInt8 { case single, list, map, mapOfLists }
+
+    enum Value: UInt8 {
+        case string, integer, bool, double, quantity, intOrString, time, bytes, raw
+        case message, messageOrFlag, messageOrList, messageOrStrings
+        /// A type without a protobuf form.
+        case other
+    }
+
+    /// An embedded message whose fields JSON shows inline.
+    struct Group {
+        /// 0: the field is in no group at this level.
+        var number: UInt32 = 0
+        /// The mask of all fields in the group.
+        var fields: UInt64 = 0
+    }
+
+    /// Groups nest at most this deep; a message with deeper ones has no table.
+    static let groupLevelsMax = 2
+
+    let name: UnsafeMutablePointer<UInt8>
+    let nameBytes: Int
+    let number: UInt32
+    let shape: Shape
+    let value: Value
+    /// Of values that are messages.
+    let layout: UnsafePointer<WireLayout>?
+    fileprivate(set) var outer = Group()
+    fileprivate(set) var inner = Group()
+
+    func group(atLevel level: Int) -> Group { level == 0 ? outer : level == 1 ? inner : Group() }
+}
+
+/// Owns the memory of the compiled layouts.
+final class WireLayouts: Sendable {
+    /// The memory is written only under the lock, before the first reader gets the address.
+    private struct Compiled: @unchecked Sendable {
+        let layout: UnsafeMutablePointer<WireLayout>
+    }
+
+    private let compiled = Mutex<[TypeID: Compiled]>([:])
+
+    deinit {
+        for entry in compiled.withLock({ Array($0.values) }) {
+            for field in entry.layout.pointee.fields { field.name.deallocate() }
+            entry.layout.pointee.fields.deallocate()
+            entry.layout.pointee.buckets.deallocate()
+            entry.layout.deallocate()
+        }
+    }
+
+    func layout(_ id: TypeID, _ table: SchemaTable) -> UnsafePointer<WireLayout> {
+        UnsafePointer(compiled.withLock { Self.compile(id, table, &$0) }.layout)
+    }
+
+    private static func compile(_ id: TypeID, _ table: SchemaTable, _ all: inout [TypeID: Compiled]) -> Compiled {
+        if let found = all[id] { return found }
+        let buckets = UnsafeMutablePointer<UInt8>.allocate(capacity: WireLayout.bucketCount)
+        buckets.initialize(repeating: 0, count: WireLayout.bucketCount)
+        let entry = Compiled(layout: .allocate(capacity: 1))
+        entry.layout.initialize(to: WireLayout(buckets: buckets))
+        // Registered before its fields are compiled, because a definition may refer to itself.
+        all[id] = entry
+        let sorted = table.type(id).fields.filter { !$0.protoPath.isEmpty }
+            .sorted { $0.protoPath.lexicographicallyPrecedes($1.protoPath) }
+        guard sorted.count <= WireLayout.fieldsMax,
+            sorted.allSatisfy({ $0.protoPath.count <= WireField.groupLevelsMax + 1 && !$0.name.isEmpty })
+        else { return entry }
+        let fields = UnsafeMutableBufferPointer<WireField>.allocate(capacity: sorted.count)
+        for (index, schema) in sorted.enumerated() {
+            var made = field(schema) { UnsafePointer(compile($0, table, &all).layout) }
+            made.outer = group(of: schema, level: 0, among: sorted)
+            made.inner = group(of: schema, level: 1, among: sorted)
+            fields.initializeElement(at: index, to: made)
+            var bucket = WireLayout.hash(made.name, made.nameBytes)
+            while buckets[Int(bucket)] != 0 { bucket &+= 1 }
+            buckets[Int(bucket)] = UInt8(index + 1)
+        }
+        entry.layout.pointee.fields = fields
+        entry.layout.pointee.isComplete = true
+        return entry
+    }
+
+    private static func field(_ schema: FieldSchema, _ resolve: (TypeID) -> UnsafePointer<WireLayout>) -> WireField {
+        let (shape, element): (WireField.Shape, FieldType) =
+            switch schema.type {
+            case .list(let element): (.list, element)
+            case .map(.list(let element)): (.mapOfLists, element)
+            case .map(let element): (.map, element)
+            default: (.single, schema.type)
+            }
+        let layout: UnsafePointer<WireLayout>? =
+            switch element {
+            case .reference(let id), .either(let id, _): resolve(id)
+            default: nil
+            }
+        let bytes = Array(schema.name.utf8)
+        let name = UnsafeMutablePointer<UInt8>.allocate(capacity: bytes.count)
+        name.initialize(from: bytes, count: bytes.count)
+        return WireField(
+            name: name, nameBytes: bytes.count, number: schema.protoPath.last ?? 0, shape: shape,
+            value: value(element), layout: layout)
+    }
+
+    private static func value(_ type: FieldType) -> WireField.Value {
+        switch type {
+        case .string: .string
+        case .int32, .int64: .integer
+        case .bool: .bool
+        case .double: .double
+        case .quantity: .quantity
+        case .intOrString: .intOrString
+        case .time, .microTime: .time
+        case .bytes: .bytes
+        case .raw: .raw
+        case .reference: .message
+        case .either(_, .flag): .messageOrFlag
+        case .either(_, .list): .messageOrList
+        case .either(_, .strings): .messageOrStrings
+        case .structural, .open, .list, .map: .other
+        }
+    }
+
+    private static func group(of field: FieldSchema, level: Int, among all: [FieldSchema]) -> WireField.Group {
+        guard field.protoPath.count > level + 1 else { return WireField.Group() }
+        let members = all.indices.filter { all[$0].protoPath.starts(with: field.protoPath[...level]) }
+        return WireField.Group(number: field.protoPath[level], fields: members.reduce(0) { $0 | 1 << UInt64($1) })
+    }
+}
