@@ -1,5 +1,6 @@
 // Objects, lists and events to answer bytes in the form a client asked for. JSON of whole objects is gathered from
-// stored bytes; Table, YAML and protobuf go through trees. Pure but for the present time that Table's ages need.
+// stored bytes and protobuf is transcoded from them; Table, YAML and converted versions go through trees. Pure but for
+// the present time that Table's ages need.
 import API
 import KVCore
 import NIOCore
@@ -70,6 +71,7 @@ struct Renderer: Sendable {
             buffer.writeStaticString("\n")
             return (buffer, .json)
         }
+        if let body = protobuf(resource, representation, isList: false)?.object(stored) { return (body, .protobuf) }
         let tree = try shaped(stored.tree(resource) ?? .null, resource, representation.form, rows: rows)
         return bytes(tree, representation)
     }
@@ -91,8 +93,24 @@ struct Renderer: Sendable {
         {
             return (gather(objects, storedBytes, meta, resource), .json)
         }
+        if let form = protobuf(resource, representation, isList: true),
+            let body = form.list(objects.lazy.map(\.stored), storedBytes: storedBytes, metadata: meta.tree)
+        {
+            return (body, .protobuf)
+        }
         return bytes(
             listTree(objects.map { $0.tree(resource) }, meta, resource, representation.form, rows), representation)
+    }
+
+    /// Nil when the answer is not in protobuf, or needs trees.
+    private func protobuf(_ resource: ResourceSchema, _ asked: Representation, isList: Bool) -> StoredProtobuf? {
+        guard asked.encoding == .protobuf else { return nil }
+        switch (asked.form, isList) {
+        case (.object, _): return StoredProtobuf(resource, in: schema)
+        case (.metadata(let version), false), (.metadataList(let version), true):
+            return StoredProtobuf(resource, metadataVersion: version, in: schema)
+        default: return nil
+        }
     }
 
     private func gather(

@@ -98,6 +98,9 @@ final class HTTPWatchSink: WatchSink {
         -> ByteBuffer
     {
         if isProtobuf {
+            if let body = StoredProtobuf(resource, in: exchange.schema)?.object(object.stored, revision: revision) {
+                return WatchFrame.bytes(type.rawValue, envelope: body)
+            }
             var tree = object.tree(resource)
             if let revision { tree["metadata", "resourceVersion"] = .string("\(revision)") }
             return WatchFrame.bytes(type.rawValue, tree, exchange.schema)

@@ -19,17 +19,27 @@ package enum WatchFrame {
         }
     }
 
+    /// An event with an object that is encoded already.
+    package static func bytes(_ type: String, envelope: ByteBuffer) -> ByteBuffer {
+        envelope.withUnsafeReadableBytes { frame(type, $0) }
+    }
+
     private static func encoded(_ status: JSON, _ schema: SchemaTable) -> [UInt8] {
         do { return try schema.encodeProtobuf(status) } catch { return [] }
     }
 
     private static func frame(_ type: String, _ object: [UInt8]) -> ByteBuffer {
-        var raw = ProtobufWriter()
-        raw.field(1, bytes: object)
-        var event = ProtobufWriter()
+        object.withUnsafeBytes { frame(type, $0) }
+    }
+
+    private static func frame(_ type: String, _ object: UnsafeRawBufferPointer) -> ByteBuffer {
+        var raw = ProtobufWriter(capacity: object.count + 16)
+        raw.byteArray(1, object)
+        var event = ProtobufWriter(capacity: object.count + 48)
         event.field(1, string: type)
         event.field(2, bytes: raw.bytes)
         var buffer = ByteBuffer()
+        buffer.reserveCapacity(4 + event.bytes.count)
         buffer.writeInteger(UInt32(event.bytes.count))
         buffer.writeBytes(event.bytes)
         return buffer

@@ -191,25 +191,29 @@ extension StoredObject {
     }
 }
 
-extension ByteBuffer {
+extension Int64 {
     /// The digits of a number, without a String.
-    mutating func writeDecimal(_ value: Int64) {
+    func withDecimalDigits(_ body: (UnsafeRawBufferPointer) -> Void) {
         var digits: (UInt64, UInt64, UInt64) = (0, 0, 0)
         withUnsafeMutableBytes(of: &digits) { raw in
             var at = raw.count
-            var rest = value.magnitude
+            var rest = magnitude
             repeat {
                 at -= 1
                 raw[at] = UInt8(ascii: "0") &+ UInt8(rest % 10)
                 rest /= 10
             } while rest > 0
-            if value < 0 {
+            if self < 0 {
                 at -= 1
                 raw[at] = UInt8(ascii: "-")
             }
-            _ = writeBytes(UnsafeRawBufferPointer(rebasing: raw[at...]))
+            body(UnsafeRawBufferPointer(rebasing: raw[at...]))
         }
     }
+}
+
+extension ByteBuffer {
+    mutating func writeDecimal(_ value: Int64) { value.withDecimalDigits { writeBytes($0) } }
 
     /// `{"kind":"K","apiVersion":"V"` without a closing brace.
     package mutating func writeKind(_ kind: String, _ apiVersion: String) {

@@ -1,0 +1,111 @@
+// Answers in protobuf from stored bytes, without trees: one object, a list, or their metadata alone. The bytes are
+// those of `encodeProtobuf` for the tree of the same answer. Pure. The result is nil for a kind without protobuf, for a
+// version that is not the stored one and for damaged text: the caller then makes its answer from trees.
+import API
+import KVCore
+import NIOCore
+
+/// The protobuf form of the objects of one resource.
+package struct StoredProtobuf {
+    private let table: SchemaTable
+    private let resource: ResourceSchema
+    /// The version of `PartialObjectMetadata`; nil for whole objects.
+    private let metadataVersion: String?
+    /// Of what is transcoded: the object, or its metadata.
+    private let schema: TypeSchema
+
+    private static let definitionPrefix = "io.k8s.apimachinery.pkg.apis.meta.v1."
+
+    package init?(_ resource: ResourceSchema, metadataVersion: String? = nil, in table: SchemaTable) {
+        let found =
+            metadataVersion == nil
+            ? table.type(of: resource.kind) : table.type(named: Self.definitionPrefix + "ObjectMeta")
+        guard let found, !found.wire.targets.isEmpty, metadataVersion != nil || resource.custom == nil else {
+            return nil
+        }
+        self.table = table
+        self.resource = resource
+        self.metadataVersion = metadataVersion
+        schema = found
+    }
+
+    /// The envelope of one object. `revision` replaces the object's own.
+    package func object(_ stored: StoredObject, revision: Revision? = nil) -> ByteBuffer? {
+        guard resource.isServedAsStored(stored) else { return nil }
+        var transcoder = ProtobufTranscoder(schema, in: table)
+        var buffer = ByteBuffer()
+        buffer.reserveCapacity(stored.textBytes + 256)
+        buffer.writeBytes(head(metadataVersion == nil ? resource.kind.kind : "PartialObjectMetadata"))
+        guard append(stored, revision, asField: ProtobufEnvelope.bodyField, &transcoder, to: &buffer) else {
+            return nil
+        }
+        buffer.writeBytes(ProtobufEnvelope.tail)
+        return buffer
+    }
+
+    /// The envelope of a list. `storedBytes`, the size of all objects, is the memory that is reserved.
+    package func list(_ objects: some Sequence<StoredObject>, storedBytes: Int, metadata: JSON) -> ByteBuffer? {
+        // `PartialObjectMetadataList` of `v1beta1` has the two fields in the other order.
+        let (metadataField, itemField): (UInt32, UInt32) = metadataVersion == "v1beta1" ? (2, 1) : (1, 2)
+        var head = head(metadataVersion == nil ? resource.listKind : "PartialObjectMetadataList")
+        // The head ends with the length of the body, so it is written last, into the end of this room.
+        let room = head.count + ProtobufEnvelope.bodyHeadBytesMax
+        var buffer = ByteBuffer()
+        buffer.reserveCapacity(room + storedBytes + 512)
+        buffer.writeRepeatingByte(0, count: room)
+        guard append(listMetadata: metadata, asField: metadataField, to: &buffer) else { return nil }
+        var transcoder = ProtobufTranscoder(schema, in: table)
+        let isBuiltIn = resource.custom == nil
+        guard !isBuiltIn || !StoredForm.isConverted(resource.kind) else { return nil }
+        for stored in objects {
+            guard isBuiltIn || resource.isServedAsStored(stored),
+                append(stored, nil, asField: itemField, &transcoder, to: &buffer)
+            else { return nil }
+        }
+        head += ProtobufEnvelope.bodyHead(bytes: buffer.writerIndex - room)
+        buffer.writeBytes(ProtobufEnvelope.tail)
+        buffer.setBytes(head, at: room - head.count)
+        buffer.moveReaderIndex(to: room - head.count)
+        return buffer.slice()
+    }
+
+    private func head(_ kind: String) -> [UInt8] {
+        ProtobufEnvelope.head(
+            apiVersion: metadataVersion.map { "meta.k8s.io/\($0)" } ?? resource.kind.apiVersion, kind: kind)
+    }
+
+    private func append(listMetadata: JSON, asField number: UInt32, to buffer: inout ByteBuffer) -> Bool {
+        guard let schema = table.type(named: Self.definitionPrefix + "ListMeta") else { return false }
+        var transcoder = ProtobufTranscoder(schema, in: table)
+        listMetadata.serialized().withUnsafeBytes { transcoder.add($0) }
+        do { try transcoder.finish(asField: number) { buffer.writeBytes($0) } } catch { return false }
+        return true
+    }
+
+    private func append(
+        _ stored: StoredObject, _ revision: Revision?, asField number: UInt32, _ transcoder: inout ProtobufTranscoder,
+        to buffer: inout ByteBuffer
+    ) -> Bool {
+        let isWhole = metadataVersion == nil
+        let (bytes, start) = stored.text
+        bytes.withUnsafeBytes { raw in
+            let first = isWhole ? start : start + StoredObject.metadataStart
+            let end = isWhole ? raw.count : start + stored.metadataEnd
+            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[first..<(start + stored.slot)]))
+            transcoder.add(",\"resourceVersion\":\"")
+            (revision ?? stored.revision).rawValue.withDecimalDigits { transcoder.add($0) }
+            transcoder.add("\"")
+            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[(start + stored.slot)..<end]))
+        }
+        do { try transcoder.finish(asField: number, inner: isWhole ? nil : 1) { buffer.writeBytes($0) } } catch {
+            return false
+        }
+        return true
+    }
+}
+
+extension ProtobufTranscoder {
+    fileprivate mutating func add(_ text: StaticString) {
+        add(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+}
