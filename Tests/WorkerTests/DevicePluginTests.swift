@@ -40,6 +40,15 @@ private final class CardPlugin: GRPCService {
                 self.allocated.withLock { $0.append(ids) }
                 call.reply(Self.access(ids))
             }
+        case "/pluginregistration.Registration/GetInfo":
+            var info = ProtobufWriter()
+            info.string(1, "DevicePlugin")
+            info.string(2, "example.com/card")
+            info.strings(4, ["v1alpha1", "v1beta1"])
+            call.onUnary { [bytes = info.bytes] _ in call.reply(bytes) }
+        case "/pluginregistration.Registration/NotifyRegistrationStatus",
+            "/v1beta1.DevicePlugin/GetDevicePluginOptions":
+            call.onUnary { _ in call.reply([]) }
         default: call.finish(GRPCStatus(.unimplemented))
         }
     }
@@ -167,6 +176,32 @@ struct DevicePluginTests {
             let plugins = bench.kubelet()
             try await bench.with(plugins, CardPlugin(["a": true])) { try await plugins.give(pod("one", cards: 1)) }
             #expect(try disk.notesAfterPowerCut(["one/tern-devices.json"]).count == 1)
+            try await bench.group.shutdownGracefully()
+        }
+    }
+
+    @Test func `a plugin whose socket stands in the registry of plugins gives devices`() async throws {
+        try await inScratch { root in
+            let (bench, runtime) = (PluginBench(root: root), ActingRuntime())
+            var configuration = KubeletConfiguration(nodeName: "n", nodeIPs: ["127.0.0.1"])
+            (configuration.rootDirectory, configuration.makesPodCgroups) = (root, false)
+            let prober = try ProbeExecutor(runtime: runtime, group: bench.group, logger: bench.logger)
+            let executor = PodExecutor(
+                configuration: configuration, machine: MachineFacts(), runtime: runtime, client: MemoryClient(),
+                prober: prober, logger: bench.logger)
+            try Files.makeDirectory(root + "/plugins_registry")
+            let server = GRPCServer(
+                configuration: GRPCServerConfiguration(address: .unix(path: root + "/plugins_registry/c.sock")),
+                service: CardPlugin(["a": true]), group: bench.group)
+            _ = try await server.start()
+            let running = [Task { await executor.drivers.run() }, Task { await executor.devices.run() }]
+            try await eventually("the card is counted") { executor.devices.counts["example.com/card"]?.healthy == 1 }
+            try await executor.devices.give(pod("one", cards: 1))
+            #expect(try await executor.devices.access("c", of: "one").environment == ["CARDS": "a"])
+            for task in running { task.cancel() }
+            for task in running { await task.value }
+            await server.stop(grace: .zero)
+            await prober.shutdown()
             try await bench.group.shutdownGracefully()
         }
     }

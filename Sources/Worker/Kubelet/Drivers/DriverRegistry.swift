@@ -1,6 +1,7 @@
 // The CSI drivers of this node. A driver, or the helper beside it, makes a socket below `plugins_registry`; the kubelet
 // finds it, asks what it is, and tells the API and then the driver. When the socket goes, the driver has left. A driver
-// is never asked for volumes before it has said who it is. Drivers of claims are found here too and handed on.
+// is never asked for volumes before it has said who it is. Drivers of claims and device plugins are found here too,
+// and handed on.
 import API
 import CRI
 import Glibc
@@ -44,19 +45,21 @@ package final class DriverRegistry: Sendable {
     private let nodeName: String
     private let client: any ObjectClient
     private let claims: ClaimDrivers
+    private let devices: DevicePlugins
     private let group: any EventLoopGroup
     private let logger: Logger
     private let state = Mutex(State())
     private let turns = Turns()
 
     package init(
-        _ configuration: KubeletConfiguration, client: any ObjectClient, claims: ClaimDrivers,
+        _ configuration: KubeletConfiguration, client: any ObjectClient, claims: ClaimDrivers, devices: DevicePlugins,
         group: any EventLoopGroup, logger: Logger
     ) {
         root = configuration.rootDirectory
         nodeName = configuration.nodeName
         self.client = client
         self.claims = claims
+        self.devices = devices
         self.group = group
         self.logger = logger
     }
@@ -186,6 +189,10 @@ package final class DriverRegistry: Sendable {
             if state.withLock({ $0.plugins[path]?.pin === pin }) { return info.name }
             claims.leave(path)
             throw VolumeError("the socket \(path) is gone")
+        }
+        if info.type == DevicePluginAPI.pluginType {
+            try await devices.register(info, socket: path)
+            return info.name
         }
         guard info.type == RegistrationAPI.driver else {
             throw VolumeError("no handler registered for plugin type: \(info.type) at socket \(path)")

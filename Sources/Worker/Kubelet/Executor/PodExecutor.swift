@@ -90,8 +90,9 @@ package final class PodExecutor: Sendable {
             nodeName: configuration.nodeName, client: client, group: prober.group, logger: logger)
         claims = PodClaims(
             rootDirectory: configuration.rootDirectory, client: client, drivers: claimDrivers, logger: logger)
+        devices = DevicePlugins(rootDirectory: configuration.rootDirectory, group: prober.group, logger: logger)
         drivers = DriverRegistry(
-            configuration, client: client, claims: claimDrivers, group: prober.group, logger: logger)
+            configuration, client: client, claims: claimDrivers, devices: devices, group: prober.group, logger: logger)
         driverVolumes = DriverVolumes(
             configuration, registry: drivers, client: client, objects: objects, tokens: tokens, logger: logger)
         let events = EventRecorder(component: "kubelet", host: configuration.nodeName) { Clock.now() / 1_000_000 }
@@ -104,7 +105,6 @@ package final class PodExecutor: Sendable {
             rootDirectory: configuration.rootDirectory, client: client,
             files: VolumeFiles(objects: objects, tokens: tokens, bundles: bundles, certificates: certificates),
             programs: configuration.programs, drivers: driverVolumes, times: times)
-        devices = DevicePlugins(rootDirectory: configuration.rootDirectory, group: prober.group, logger: logger)
         topology = NodeTopology(
             configuration.topology, machine: .read(system), cpus: cpus, devices: devices,
             rootDirectory: configuration.rootDirectory, logger: logger)

@@ -6,6 +6,9 @@ import Protobuf
 
 enum DevicePluginAPI {
     static let version = "v1beta1"
+    /// What a plugin below `plugins_registry` calls itself.
+    static let pluginType = "DevicePlugin"
+    static let options = "/v1beta1.DevicePlugin/GetDevicePluginOptions"
     static let register = "/v1beta1.Registration/Register"
     static let listAndWatch = "/v1beta1.DevicePlugin/ListAndWatch"
     static let prefer = "/v1beta1.DevicePlugin/GetPreferredAllocation"

@@ -72,23 +72,47 @@ package final class DevicePlugins: Sendable {
         await plugin.channel.close()
     }
 
-    /// Takes in a plugin, in place of an earlier one for the same resource.
+    /// Takes in a plugin that calls the kubelet's socket.
     func register(_ registration: PluginRegistration) throws(GRPCStatus) {
         let (resource, endpoint) = (registration.resource, registration.endpoint)
-        guard registration.version == DevicePluginAPI.version else {
+        try Self.check(resource, versions: [registration.version])
+        guard AtomicWriter.isSafe(endpoint), !endpoint.contains("/") else {
+            throw GRPCStatus(.invalidArgument, "invalid endpoint \(endpoint)")
+        }
+        let channel = GRPCChannel(target: .unix(path: "\(directory)/\(endpoint)"), group: group)
+        try add(Plugin(channel: channel, options: registration.options), for: resource)
+    }
+
+    /// Takes in a plugin whose socket stands below `plugins_registry`. Its name is that of its resource.
+    func register(_ info: PluginInfo, socket: String) async throws {
+        try Self.check(info.name, versions: info.versions)
+        let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
+        let options: PluginOptions
+        do {
+            options = try PluginOptions(
+                proto: try await channel.unary(DevicePluginAPI.options, [], timeout: Self.callTimeout))
+        } catch {
+            await channel.close()
+            throw error
+        }
+        try add(Plugin(channel: channel, options: options), for: info.name)
+    }
+
+    private static func check(_ resource: String, versions: [String]) throws(GRPCStatus) {
+        guard versions.contains(DevicePluginAPI.version) else {
             throw GRPCStatus(
                 .invalidArgument,
-                "requested API version \(registration.version) is not supported by kubelet. "
+                "requested API version \(versions.joined(separator: ", ")) is not supported by kubelet. "
                     + "Supported version is [\(DevicePluginAPI.version)]")
         }
         guard DeviceWish.isExtended(resource) else {
             throw GRPCStatus(.invalidArgument, "the ResourceName \"\(resource)\" is invalid")
         }
-        guard AtomicWriter.isSafe(endpoint), !endpoint.contains("/") else {
-            throw GRPCStatus(.invalidArgument, "invalid endpoint \(endpoint)")
-        }
-        let channel = GRPCChannel(target: .unix(path: "\(directory)/\(endpoint)"), group: group)
-        let plugin = Plugin(channel: channel, options: registration.options)
+    }
+
+    /// The plugin takes the place of an earlier one for the same resource.
+    private func add(_ plugin: Plugin, for resource: String) throws(GRPCStatus) {
+        let channel = plugin.channel
         let (old, isFull) = state.withLock { state -> (Plugin?, Bool) in
             guard state.plugins[resource] != nil || state.plugins.count < Self.pluginsMax else { return (plugin, true) }
             return (state.plugins.updateValue(plugin, forKey: resource), false)
