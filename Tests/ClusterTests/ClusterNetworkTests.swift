@@ -69,6 +69,18 @@ import Testing
                 + ["--node-cidr-mask-size-ipv4", "25"])
     }
 
+    @Test func `joining masters get the pool of load balancers, and workers do not`() {
+        var configuration = MasterConfiguration(
+            name: "m1", dataDirectory: "", identityDirectory: "", advertiseAddress: "10.0.0.11", initialCluster: [])
+        let pool = ["10.0.0.200-10.0.0.250", "10.0.1.0/28"]
+        configuration.cloudAddresses = pool
+        let settings = ClusterSettings(configuration.clusterSettings.tree)
+        #expect(
+            settings.masterFlags == ["--cloud-provider", "static", "--load-balancer-addresses", pool[0] + "," + pool[1]]
+        )
+        #expect(settings.workerFlags.isEmpty)
+    }
+
     @Test func `members with IPv6 addresses are read, with brackets`() throws {
         let members = try #require(InitialMember.parse("m1=https://[fd00::1]:2380,m2=https://10.0.0.2:2380"))
         #expect(members.map(\.host) == ["fd00::1", "10.0.0.2"] && members.map(\.port) == [2380, 2380])

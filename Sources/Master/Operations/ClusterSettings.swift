@@ -30,6 +30,9 @@ package struct ClusterSettings: Hashable, Sendable {
     package var jwksURI = ""
     /// `true` or `false`.
     package var extendsTokens = "true"
+    /// Each master may come to run the controller of load balancers.
+    package var cloudProvider = "none"
+    package var loadBalancerAddresses = ""
 
     package init() {}
 
@@ -41,7 +44,8 @@ package struct ClusterSettings: Hashable, Sendable {
         ("overlay", \.overlay), ("network-policy", \.networkPolicy), ("proxy", \.proxy),
         ("seccomp-default", \.seccompDefault), ("pod-max-pids", \.podProcessesMax),
         ("service-account-issuer", \.serviceAccountIssuer), ("api-audiences", \.apiAudiences),
-        ("service-account-jwks-uri", \.jwksURI), ("service-account-extend-token-expiration", \.extendsTokens)
+        ("service-account-jwks-uri", \.jwksURI), ("service-account-extend-token-expiration", \.extendsTokens),
+        ("cloud-provider", \.cloudProvider), ("load-balancer-addresses", \.loadBalancerAddresses)
     ]
     private static let workerNames: Set<String> = [
         "service-address", "cluster-dns", "cluster-domain", "cluster-cidr", "overlay", "network-policy", "proxy",

@@ -148,6 +148,9 @@ package struct MasterConfiguration: Sendable {
         settings.proxy = "\(hasProxy)"
         settings.seccompDefault = "\(hasSeccompDefault)"
         settings.podProcessesMax = "\(podProcessesMax)"
+        if let cloudAddresses {
+            (settings.cloudProvider, settings.loadBalancerAddresses) = ("static", cloudAddresses.joined(separator: ","))
+        }
         serviceAccounts.tell(&settings)
         return settings
     }
