@@ -32,6 +32,12 @@ import Testing
         for alert in alerts { #expect(page.contains("`\(alert)`"), "\(alert) is not documented") }
     }
 
+    @Test(arguments: ["master", "worker"])
+    func `a service starts again however often it has failed`(_ unit: String) throws {
+        let lines = try text("packaging/systemd/tern-\(unit).service").split(separator: "\n")
+        #expect(lines.contains("Restart=always") && lines.contains("StartLimitIntervalSec=0"))
+    }
+
     @Test func `units start commands that the program has`() throws {
         let commands = try swiftFiles(["Sources/tern"]).map(\.text).joined()
         for unit in ["master", "worker", "backup"] {

@@ -1,0 +1,34 @@
+// Mistakes of operators, and the messages that name their cause.
+import API
+import Operations
+import TestSupport
+import Testing
+import Worker
+
+@Suite(.serialized, .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl"))
+struct MachineMessageTests {
+    @Test func `init on a worker founds no second cluster`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        try Files.makeDirectory("\(cluster.folder)/1/etc")
+        try Files.write(ServiceFlags(.worker, flags: ["--name", "w1"]).text(), to: "\(cluster.folder)/1/etc/worker.env")
+        let output = cluster.tern(1, "init --name m1 --advertise-address 10.99.0.1 @")
+        #expect(output.contains("tern token create --join master"), "\(output)")
+        #expect(!Files.exists("\(cluster.folder)/1/etc/master.env"))
+    }
+
+    @Test func `a restore of a missing file names it and makes no directory`() {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let output = cluster.tern(1, "restore \(cluster.folder)/nofile @")
+        #expect(output.contains("nofile: no such file"), "\(output)")
+        #expect(!Files.exists("\(cluster.folder)/1/data"))
+    }
+
+    @Test func `a clock that differs by more than a minute is named with its direction`() {
+        let (date, time) = ("Thu, 01 Jan 2026 00:00:00 GMT", 1_767_225_600.0)
+        #expect(ClockDifference(date: date, now: time + 60).map { $0.trouble == nil } == true)
+        #expect(ClockDifference(date: date, now: time - 172_800)?.trouble?.contains(" behind ") == true)
+        #expect(ClockDifference(date: date, now: time + 61)?.trouble?.contains(" ahead of ") == true)
+    }
+}
