@@ -26,6 +26,16 @@ struct OverlayRepairTests {
         try Subprocess.run(["ip", "route"]).split(separator: "\n").map(String.init).filter { $0.contains("10.244.") }
     }
 
+    @Test(arguments: [(OverlayBackend.vxlan, ["10.244.2.0", "10.244.3.0"]), (.hostGateway, [])])
+    func `the ends of a node's tunnel are read from the kernel`(_ backend: OverlayBackend, _ wanted: [String]) throws {
+        let (node, peers) = (try TestNode(pods: []), try peers())
+        let ends = try node.inside {
+            try Overlay(me: peers[0], backend: backend).reconcile(peers)
+            return try Overlay.tunnelEnds().map(\.gateway.description)
+        }
+        #expect(ends == wanted)
+    }
+
     @Test(arguments: [OverlayBackend.vxlan, .hostGateway])
     func `a route that another program removes comes back, and one that it replaces stays`(
         _ backend: OverlayBackend

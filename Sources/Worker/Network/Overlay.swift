@@ -189,6 +189,17 @@ package final class Overlay {
         }
     }
 
+    /// The pod ranges of the nodes to which this machine's tunnel leads, each with the address of that node's end.
+    package static func tunnelEnds() throws(NetlinkError) -> [(pods: CIDR, gateway: IPAddress)] {
+        let links = try Links()
+        guard let index = links.index(of: device) else { return [] }
+        let origin = UInt8(RTPROT_STATIC)
+        // One tunnel carries both families.
+        var routes = try links.routes(.v4, origin: origin).filter { $0.device == index }
+        if routes.isEmpty { routes = try links.routes(.v6, origin: origin).filter { $0.device == index } }
+        return routes.map { ($0.destination, $0.gateway) }
+    }
+
     private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeOrigin }
 
     /// The peer with the addresses that matter to this node; nil when it has none.

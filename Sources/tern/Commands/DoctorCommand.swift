@@ -46,6 +46,7 @@ struct DoctorCommand: AsyncParsableCommand {
         if let master { show(try health.master(master)) }
         if let worker {
             show(try health.worker(worker))
+            show(try await PortProbe.overlay())
             if master == nil { show(await WorkerMasters(worker, machine).findings()) }
         }
         if let directory = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki") {
@@ -110,7 +111,11 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         do throws(StatusError) {
             let nodes = try await access.client.list(.nodes, namespace: nil, ListOptions()).items
-            found += Diagnosis.nodes(nodes, at: place)
+            // Only a master is sure to need the way to the kubelets.
+            let unreached = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes) : []
+            found += Diagnosis.nodes(nodes, at: place).map { node in
+                node.trouble == nil ? unreached.first { $0.subject == node.subject } ?? node : node
+            }
             silent.formUnion(nodes.filter(Diagnosis.isSilent).map(\.name))
             let pods = try await access.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
             let twins = ListOptions(fieldSelector: "reason=DuplicateNode")

@@ -85,6 +85,7 @@ struct InitCommand: AsyncParsableCommand {
             try await machine.addWorker(beside: name, address: own, access, options: workerOptions)
         }
         try await printCommands(access, others)
+        MachineFirewall.tellPorts(settings)
         move?.tellWorkers(address)
         await access.client.shutdown()
     }

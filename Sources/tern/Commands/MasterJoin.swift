@@ -210,10 +210,12 @@ struct MasterJoin {
                 return
             } catch let error as CommandFailure { last = "\(host): \(error)" }
         }
-        throw CommandFailure("the masters do not \(what): \(last)")
+        let advice = last.lowercased().contains("connect") ? ". Their firewalls must let in TCP port 2379" : ""
+        throw CommandFailure("the masters do not \(what): \(last)\(advice)")
     }
 
     private func start(_ settings: ServiceFlags) async throws {
+        MachineFirewall.tellPorts(settings)
         let isStarted = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
         let port = settings["--secure-port"] ?? "6443"
         let access = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()

@@ -12,6 +12,26 @@ enum MachineFirewall {
         }
     }
 
+    /// Prints the command for the ports of this service that no rule of ufw or firewalld names.
+    static func tellPorts(_ settings: ServiceFlags) {
+        guard let (program, rules) = active() else { return }
+        let unnamed = MachinePorts(of: settings).unnamed(in: rules)
+        guard !unnamed.ports.isEmpty else { return }
+        let ports = unnamed.ports.joined(separator: ", ")
+        say("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.opening(program))")
+    }
+
+    /// The firewall that is switched on, and its list of rules. Nil for others than ufw and firewalld.
+    static func active() -> (program: MachinePorts.Firewall, rules: String)? {
+        do {
+            if Subprocess.find("ufw") != nil, try Files.text("/etc/ufw/ufw.conf").contains("\nENABLED=yes") {
+                return (.ufw, try Subprocess.run(["ufw", "show", "added"]))
+            }
+            guard Subprocess.find("firewall-cmd") != nil else { return nil }
+            return (.firewalld, try Subprocess.run(["firewall-cmd", "--list-all-zones"]))
+        } catch { return nil }
+    }
+
     /// One for each address family of the cluster. `settings`: the worker's.
     static func findings(_ settings: ServiceFlags?) -> [Finding] {
         let checks = FirewallCheck.all(

@@ -1,0 +1,71 @@
+// The ports of a machine that the other machines of its cluster use, the commands that open them in a firewall, and what
+// `tern doctor` says about a port that it does not reach. Pure.
+import API
+
+package struct MachinePorts: Hashable, Sendable {
+    /// The programs whose commands are known.
+    package enum Firewall: Sendable { case ufw, firewalld }
+
+    /// As ufw and firewalld write them: `6443/tcp`.
+    package var ports: [String]
+
+    package init(_ ports: [String]) { self.ports = ports }
+
+    /// The ports without which a service with these settings does not work.
+    package init(of settings: ServiceFlags) {
+        guard settings.role == .master else {
+            ports = ["10250/tcp"] + ((settings["--overlay"] ?? "vxlan") == "vxlan" ? [Self.tunnel] : [])
+            return
+        }
+        ports = ["\(settings["--secure-port"] ?? "6443")/tcp", "2379/tcp", "2380/tcp"]
+    }
+
+    private static let tunnel = "8472/udp"
+
+    /// The ports whose number stands nowhere in a firewall's list of rules. Other rules may still let them in.
+    package func unnamed(in rules: String) -> MachinePorts {
+        let numbers = Set(rules.split { !$0.isNumber })
+        return MachinePorts(ports.filter { !numbers.contains($0.prefix(while: \.isNumber)) })
+    }
+
+    /// The command that opens the ports, also for the machine's next start; a sentence for an unknown firewall.
+    package func opening(_ firewall: Firewall?) -> String {
+        switch firewall {
+        case .ufw: return ports.map { "ufw allow \($0)" }.joined(separator: "; ")
+        case .firewalld:
+            let flags = ports.map { "--add-port=\($0)" }.joined(separator: " ")
+            return "firewall-cmd --permanent \(flags); firewall-cmd \(flags)"
+        case nil: return "open \(ports.joined(separator: ", ")) in the firewall"
+        }
+    }
+
+    /// The kubelets of the nodes that are ready.
+    package static func kubelets(of nodes: [JSON]) -> [(node: String, host: String, port: Int)] {
+        nodes.compactMap { node in
+            let conditions = node["status", "conditions"]?.elements ?? []
+            let addresses = node["status", "addresses"]?.elements ?? []
+            guard conditions.contains(where: { $0["type"]?.string == "Ready" && $0["status"]?.string == "True" }),
+                let host = addresses.first(where: { $0["type"]?.string == "InternalIP" })?["address"]?.string,
+                let port = node["status", "daemonEndpoints", "kubeletEndpoint", "Port"]?.int, port > 0
+            else { return nil }
+            return (node.name, host, Int(port))
+        }
+    }
+
+    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the node's.
+    package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
+        Finding(
+            "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",
+            remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).opening(firewall))
+    }
+
+    /// `silent`: the pod ranges of the workers that do not answer through the tunnel.
+    package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
+        guard !silent.isEmpty else { return Finding("overlay") }
+        let names = silent.prefix(Diagnosis.namesMax).map(\.description).joined(separator: ", ")
+        let rest = silent.count > Diagnosis.namesMax ? " and \(silent.count - Diagnosis.namesMax) more" : ""
+        return Finding(
+            "overlay", "pods of \(names)\(rest) are not reached: their worker is off, or a firewall drops the tunnel",
+            remedy: "on every worker: " + MachinePorts([tunnel]).opening(firewall))
+    }
+}

@@ -1,0 +1,51 @@
+// Whether this machine reaches the ports of others, for `tern doctor`. A node is Ready as long as it reaches the masters,
+// so that no status shows a firewall that drops the other direction, or the tunnel between workers.
+import API
+import Glibc
+import NIOCore
+import NIOPosix
+import Network
+import Operations
+
+enum PortProbe {
+    private static let answerSecondsMax: Int64 = 3
+    /// Each has a socket; further nodes of a larger cluster are not tried.
+    private static let placesMax = 500
+    private static let kubeletPort = 10250
+
+    /// A finding for each ready node whose kubelet this machine does not reach.
+    static func kubelets(of nodes: [JSON]) async -> [Finding] {
+        let all = MachinePorts.kubelets(of: nodes)
+        let silent = await silent(all.map { ($0.host, $0.port) }).map { all[$0] }
+        let firewall = silent.isEmpty ? nil : MachineFirewall.active()?.program
+        return silent.map { MachinePorts.unreached(node: $0.node, port: $0.port, firewall: firewall) }
+    }
+
+    /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding.
+    static func overlay() async throws -> [Finding] {
+        let ends = try Overlay.tunnelEnds()
+        guard !ends.isEmpty else { return [] }
+        let silent = await silent(ends.map { ($0.gateway.description, kubeletPort) }).map { ends[$0].pods }
+        return [MachinePorts.tunnel(silent: silent, firewall: MachineFirewall.active()?.program)]
+    }
+
+    /// The indices of the places that do not answer, in order.
+    private static func silent(_ places: [(host: String, port: Int)]) async -> [Int] {
+        await withTaskGroup(of: Int?.self) { group in
+            for (index, place) in places.prefix(placesMax).enumerated() {
+                group.addTask { await answers(place.host, place.port) ? nil : index }
+            }
+            return await group.reduce(into: [Int?]()) { $0.append($1) }.compactMap(\.self).sorted()
+        }
+    }
+
+    /// A machine that refuses the connection has answered: its worker is starting.
+    private static func answers(_ host: String, _ port: Int) async -> Bool {
+        do {
+            try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connectTimeout(.seconds(answerSecondsMax))
+                .connect(to: try SocketAddress(ipAddress: host, port: port)).get().close(promise: nil)
+            return true
+        } catch { return (error as? IOError)?.errnoCode == ECONNREFUSED }
+    }
+}
