@@ -1,11 +1,16 @@
 #!/bin/sh
 # Writes an image archive to $1 as `docker save` would: example.com/hello:1 answers HTTP on port 8080 with its host's name.
-# IMAGE and START name another image, and the program with which it starts.
+# IMAGE and START name another image, and the program with which it starts. ADD names a further program for /bin, which may
+# need the C library's loader but no library.
 set -eu
 image=${IMAGE:-example.com/hello:1} start=${START:-'["/bin/start"]'}
 stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
 mkdir -p "$stage/layer/bin"
 cp /bin/busybox "$stage/layer/bin/"
+if [ -n "${ADD:-}" ]; then
+  cp "$ADD" "$stage/layer/bin/"
+  [ ! -e /lib64/ld-linux-x86-64.so.2 ] || cp --parents /lib64/ld-linux-x86-64.so.2 "$stage/layer"
+fi
 cat >"$stage/layer/bin/start" <<'SCRIPT'
 #!/bin/busybox sh
 /bin/busybox mkdir /www; /bin/busybox hostname >/www/index.html

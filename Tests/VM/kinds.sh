@@ -35,6 +35,9 @@ container_start() { # NAME SYSTEM
     case $group in */cpuset/*)
       for file in cpuset.cpus cpuset.mems; do cat "${group%/*}/$file" >"$group/$file"; done ;;
     esac
+    for file in memory.max memory.limit_in_bytes; do
+      [ -z "${MEMORY:-}" ] || [ ! -e "$group/$file" ] || echo "${MEMORY}M" >"$group/$file"
+    done
   done
   # Without `--register=no --keep-unit` the host would have to run systemd.
   SYSTEMD_NSPAWN_API_VFS_WRITABLE=network setsid sh -c '

@@ -11,6 +11,7 @@
 # KIND=container: systemd-nspawn, with this machine's kernel and its version of cgroups. KIND=vm: a kernel of its own with cgroup
 # v2, which .build/vm/linux must be (user mode Linux: `make ARCH=um` in a Linux source). The machines stand on a switch in a
 # network namespace and reach only each other. apt-get installs there what `packages` of systems.sh names.
+# MEMORY=1024 limits a machine to so many MiB; a container still shows this machine's in /proc/meminfo.
 # Needs root, debootstrap, systemd-container, dnsmasq-base and iproute2.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -77,5 +78,5 @@ case $command in
   remove) stop "$1"; rm -rf "${machines:?}/$1" "$vm/dhcp/$1" ;;
   list) list ;;
   make) make_system "$1" ;;
-  *) sed -n '2,16s/^# \{0,1\}//p' "$0"; exit 2 ;;
+  *) sed -n '2,15s/^# \{0,1\}//p' "$0"; exit 2 ;;
 esac

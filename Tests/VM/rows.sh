@@ -1,6 +1,6 @@
 #!/bin/sh
 # `make test-install WHAT="debian13 ufw"`: a stranger's first hour on machines as people have them. Each row of the table is a
-# machine; WHAT chooses the rows that have all its words, `all` chooses every row.
+# machine, or five (five.sh); WHAT chooses the rows that have all its words, `all` chooses every row.
 set -eu
 cd "$(dirname "$0")/../.."
 . Tests/VM/lan.sh
@@ -14,6 +14,9 @@ debian13 resolved
 debian13 docker
 debian13 containerd
 debian13 containerd-systemd
+debian13 1gib
+debian13 five
+debian13 five-nftables
 debian12 plain
 debian12 ufw
 debian12 firewalld
@@ -29,18 +32,22 @@ for word in $*; do [ "$word" = all ] || chosen=$(echo "$chosen" | awk -v "word=$
 [ -n "$chosen" ] || fail "no row has all of '$*'. The rows: $(rows | paste -sd, | sed 's/,/, /g')"
 
 machine=row
-furnish_row() { # SYSTEM FEATURE
+try_row() { # SYSTEM FEATURE
+  case $2 in five*) exec sh Tests/VM/five.sh "$1" "$2" "$package" "$kubectl/kubectl" ;; esac
+  if [ "$2" = 1gib ]; then export MEMORY=1024; fi
   sh Tests/VM/machine.sh start $machine "$1"
   sh Tests/VM/machine.sh put $machine "$package" /opt/tern.deb
   sh Tests/VM/machine.sh put $machine "$kubectl/kubectl" /usr/local/bin/kubectl
   for image in hello pause; do sh Tests/VM/machine.sh put $machine "$vm/$image.tar" /opt/$image.tar; done
   sh Tests/VM/machine.sh put $machine Tests/VM/stranger.sh /opt/stranger.sh
+  # Only what systemd starts on a container counts for its limit.
+  sh Tests/VM/machine.sh run $machine "${MEMORY:+systemd-run --quiet --wait --pipe --setenv=HOME=/root} sh /opt/stranger.sh $2"
 }
 
 tern_package() { # prints the package of the program; symbols are left out, since they make it slow to copy
   if [ -n "${PACKAGE:-}" ]; then echo "$PACKAGE"; return; fi
-  program=${TERN:-.build/release/tern}
-  [ -x "$program" ] || program=.build/debug/tern
+  program=${PROGRAM:-.build/release/tern}
+  [ -x "$program" ] || [ -n "${PROGRAM:-}" ] || program=.build/debug/tern
   [ -x "$program" ] || fail "the program is missing: run make build first"
   mark=$(stat -Lc %Y-%s "$program")
   if [ "$(cat "$vm/package/mark" 2>/dev/null)" != "$mark" ]; then
@@ -53,6 +60,7 @@ tern_package() { # prints the package of the program; symbols are left out, sinc
   ls "$vm"/package/tern_*.deb
 }
 
+mkdir -p "$vm"
 package=$(tern_package)
 kubectl=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 sh Tests/Install/image.sh "$vm/hello.tar"
@@ -63,8 +71,7 @@ failed=
 while read -r system feature; do
   echo "=== $system $feature"
   sh Tests/VM/machine.sh remove $machine
-  if furnish_row "$system" "$feature" </dev/null && sh Tests/VM/machine.sh run $machine "sh /opt/stranger.sh $feature" </dev/null
-  then echo "passed: $system $feature"; else failed="$failed, $system $feature"; fi
+  if (try_row "$system" "$feature") </dev/null; then echo "passed: $system $feature"; else failed="$failed, $system $feature"; fi
 done <<ROWS
 $chosen
 ROWS

@@ -15,11 +15,14 @@ eventually() { # SECONDS COMMAND...
   done
 }
 
+memory() { cat "/sys/fs/cgroup/memory/memory.$1" 2>/dev/null || cat "/sys/fs/cgroup/memory.$2"; } # NAME_V1 NAME_V2
+
 # What the machine had before Tern. Firewalls let in what the table of ports in docs/cluster.md names, and ssh.
 options=
 prepare() { # FEATURE
   case $1 in
     plain) ;;
+    1gib) [ "$(memory limit_in_bytes max)" = 1073741824 ] || fail "the machine's memory is not limited to 1 GiB" ;;
     ufw)
       install ufw
       for port in 22,6443,2379,2380,10250,10256/tcp 30000:32767/tcp 8472/udp; do ufw allow "$port"; done >/dev/null
@@ -127,6 +130,9 @@ step "memory and disk"
 for unit in tern-master tern-worker; do
   ps -o rss= --pid "$(systemctl show -P MainPID $unit)" | awk -v "unit=$unit" '{ print unit ": " int($1 / 1024) " MiB" }'
 done
-free -m | awk '/^Mem/ { print "machine: " $3 " of " $2 " MiB in use" }'
+if [ "$feature" = 1gib ]; then
+  memory stat stat | awk '$1 == "total_rss" || $1 == "anon" { print "all processes, without files: " int($2 / 1048576) " MiB" }'
+  memory oom_control events | grep -qx 'oom_kill 0' || fail "the kernel ended a process for want of memory"
+fi
 du -shx /var/lib/tern | cut -f1 | sed 's/^/\/var\/lib\/tern: /'
 step "everything passed"
