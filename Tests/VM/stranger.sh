@@ -15,7 +15,7 @@ eventually() { # SECONDS COMMAND...
   done
 }
 
-# What the machine had before Tern. Firewalls let in what the table of ports in docs/cluster.md names, and ssh.
+# What the machine had before Tern. Firewalls let in what the table of ports in docs/network.md names, and ssh.
 options=
 prepare() { # FEATURE
   case $1 in

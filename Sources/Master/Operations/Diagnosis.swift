@@ -1,4 +1,4 @@
-// Finds the problems of docs/operations.md in the reports of masters, nodes and pods, and names the command that solves
+// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for
 // each. `tern doctor` gathers the reports; these rules only read them. Pure.
 import API
 
@@ -192,7 +192,7 @@ package enum Diagnosis {
         let days = Int((end - now) / day)
         if isAuthority {
             guard Double(days) < authorityDaysMin else { return Finding(subject) }
-            return Finding(subject, "it ends in \(days) days", remedy: "plan a new cluster identity: docs/cluster.md")
+            return Finding(subject, "it ends in \(days) days", remedy: "plan a new cluster identity: docs/keys.md")
         }
         guard days < 0 else { return Finding(subject) }
         return Finding(

@@ -87,7 +87,7 @@ struct UpgradeCommand: ParsableCommand {
         private func checkAuthority(_ access: ClusterAccess.Access) throws {
             let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
             guard end < Timestamp.nowSeconds() else { return }
-            throw CommandFailure("the cluster's certificate authority ended on \(Timestamp.text(end)): docs/cluster.md")
+            throw CommandFailure("the cluster's certificate authority ended on \(Timestamp.text(end)): docs/keys.md")
         }
     }
 }
