@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 /// A Markdown file without its fenced code blocks.
-private struct Document {
+struct Document {
     /// From the root of the tree.
     let path: String
     let text: String
@@ -38,13 +38,14 @@ private struct Document {
     /// The texts between backticks.
     var code: [Substring] { text.matches(of: /`([^`\n]+)`/).map(\.output.1) }
 
-    /// The anchors of headings as GitHub makes them.
     var anchors: Set<String> {
-        Set(
-            text.split(separator: "\n").filter { $0.hasPrefix("#") }.map { heading in
-                let title = heading.drop { $0 == "#" }.trimmingCharacters(in: .whitespaces).lowercased()
-                return title.filter { $0.isLetter || $0.isNumber || "-_ ".contains($0) }.replacing(" ", with: "-")
-            })
+        Set(text.split(separator: "\n").filter { $0.hasPrefix("#") }.map { Self.anchor(of: String($0)) })
+    }
+
+    /// The anchor of a heading as GitHub makes it.
+    static func anchor(of heading: String) -> String {
+        let title = heading.drop { $0 == "#" }.trimmingCharacters(in: .whitespaces).lowercased()
+        return title.filter { $0.isLetter || $0.isNumber || "-_ ".contains($0) }.replacing(" ", with: "-")
     }
 }
 
