@@ -41,7 +41,7 @@ extension ReplicaLoop {
 
     /// True when more entries can be applied than this round has time for.
     func isOver(since began: Int64) -> Bool {
-        core.hasMoreToApply && Clock.milliseconds() - began >= configuration.roundMilliseconds
+        look { $0.hasMoreToApply } && Clock.milliseconds() - began >= configuration.roundMilliseconds
     }
 
     /// Schedules the next round; nothing goes on before it. The delay is needed because the event loop looks at its

@@ -43,18 +43,18 @@ final class ReplicaLoop: @unchecked Sendable {
     var executor: WorkerThread?
     private var transport: PeerTransport?
     private var ticker: Ticker?
-    private var outcomes: [Ticket: OutcomeHandler] = [:]
+    private(set) var outcomes: [Ticket: OutcomeHandler] = [:]
     private var reads: [Ticket: @Sendable (ReplicaFailure?) -> Void] = [:]
     private var watches: [WatchID: @Sendable (WatchDelivery) -> Void] = [:]
     private var observers: [@Sendable (ActingRole) -> Void] = []
     private var actingRole = ActingRole.following(leader: nil)
     private var lastTicket: UInt64 = 0
-    private var counters = ReplicaCounters()
+    var counters = ReplicaCounters()
     /// The leader at the last change.
     private var lastLeader: PeerID?
-    private var leaderlessSince: ContinuousClock.Instant? = .now
-    private var members: [ReplicaMember] = []
-    private var hasNewMembers = true
+    var leaderlessSince: ContinuousClock.Instant? = .now
+    private(set) var members: [ReplicaMember] = []
+    var hasNewMembers = true
     private var isPumping = false
     /// The next round is scheduled, and goes on with the waiting work.
     var isPutOff = false
@@ -302,14 +302,14 @@ extension ReplicaLoop {
         }
         letGoPastViews(now)
         lookAtRoom(now)
-        if let fault = core.fault { fatal("cannot go on: \(fault)") }
+        if let fault = look({ $0.fault }) { fatal("cannot go on: \(fault)") }
         if isNewborn { forgetNewborn() }
         transport?.flush()
         stateWriter?.offer(&core)
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
-        publishStatus()
+        publishStatus(&core)
         isPumping = false
-        if core.restsTooLong { ticker?.restart() }
+        if look({ $0.restsTooLong }) { ticker?.restart() }
         if isOver { putOff() }
     }
 
@@ -335,11 +335,11 @@ extension ReplicaLoop {
             if save.state != nil { counters.snapshotsReceivedTotal += 1 }
             logWriter?.submit(save)
         }
-        if core.hasMoreToApply { transport?.flush() }
+        if look({ $0.hasMoreToApply }) { transport?.flush() }
         if let execution = output.execution { execute(execution) }
         if let index = output.compactLog { logWriter?.compact(to: index) }
         if output.hasNewState {
-            let snapshot = core.snapshot
+            let snapshot = look { $0.snapshot }
             published.withLock { $0.publish(snapshot) }
         }
         if core.statesInstalled != statesInstalled { forgetPastViews() }
@@ -390,7 +390,10 @@ extension ReplicaLoop {
         actingRole = news
         if let leader = core.raft.leader, leader != lastLeader { counters.leaderChangesTotal += 1 }
         lastLeader = core.raft.leader
-        configuration.logger.info("leadership", metadata: ["news": "\(news)", "term": "\(core.raft.term)"])
+        let leader = lastLeader.map { id in core.members.first { $0.id == id }?.name ?? "\(id)" } ?? "none"
+        let role = if case .leading = news { "leading" } else { "following" }
+        configuration.logger.info(
+            "leadership", metadata: ["role": "\(role)", "leader": "\(leader)", "term": "\(core.raft.term)"])
         for observe in observers { observe(actingRole) }
     }
 
@@ -404,56 +407,6 @@ extension ReplicaLoop {
                 role: raft.isVoter(member.id) ? .voter : .learner, isLeader: false, clientURLs: member.clientURLs,
                 staysLearner: member.staysLearner, isWitness: raft.witness == member.id)
         }
-    }
-
-    /// Changes numbers in place; names and members only when they differ.
-    private func publishStatus() {
-        let numbers = core.numbers
-        if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }
-        counters.appliedTotal = numbers.appliedIndex.rawValue
-        counters.changes = core.changes
-        counters.readsByLeaseTotal = core.raft.leaseFigures.reads
-        status.withLock { status in
-            if status.leader != numbers.leader || hasNewMembers { nameMembers(&status, numbers.leader) }
-            copy(numbers, into: &status)
-        }
-        hasNewMembers = false
-    }
-
-    private func nameMembers(_ status: inout ReplicaStatus, _ leader: PeerID?) {
-        status.leader = leader
-        status.members = members
-        for i in status.members.indices where status.members[i].id == leader { status.members[i].isLeader = true }
-        status.leaderName = leader == configuration.id ? configuration.name : members.first { $0.id == leader }?.name
-    }
-
-    private func copy(_ numbers: ReplicaCore.Numbers, into status: inout ReplicaStatus) {
-        switch numbers.role {
-        case .leader: status.role = .leader
-        case .candidate: status.role = .candidate
-        case .follower: status.role = numbers.isLearner ? .learner : .follower
-        }
-        status.term = numbers.term
-        status.commitIndex = numbers.commitIndex
-        status.appliedIndex = numbers.appliedIndex
-        status.revision = numbers.revision
-        status.compactRevision = numbers.compactRevision
-        status.leaderlessSince = leaderlessSince
-        status.stateTroubles = core.stateTroubles
-        status.isBehind = core.isQuarantined || core.awaitsState || core.lag > 1000
-        status.keyCount = numbers.keyCount
-        status.stateBytes = numbers.stateBytes
-        status.logBytes = core.raft.logBytes
-        status.watchCount = core.watchCount
-        status.leaseCount = numbers.leaseCount
-        status.refusesGrowth = numbers.refusesGrowth
-        status.entryVersion = numbers.entryVersion
-        status.pendingProposals = outcomes.count
-        status.isWitnessCounting = core.raft.isWitnessEngaged
-        status.hasJoined =
-            numbers.appliedIndex > .zero && !(configuration.joins && core.raft.isNewborn)
-            && core.raft.configuration.contains(configuration.id)
-        status.counters = counters
     }
 
     /// The disk or the protocol cannot be trusted any more: logs the reason once and ends the process.

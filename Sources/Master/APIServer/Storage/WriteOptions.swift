@@ -63,10 +63,8 @@ struct WriteOptions {
 
     /// The field manager of a client that names none: its program.
     static func manager(userAgent: String?) -> String {
-        let program = (userAgent ?? "").prefix { $0 != "/" }.unicodeScalars.filter {
-            $0.value >= 0x20 && $0.value < 0x7f
-        }
-        return program.isEmpty ? "unknown" : String(String.UnicodeScalarView(program.prefix(128)))
+        let program = (userAgent ?? "").utf8.prefix { $0 != UInt8(ascii: "/") }.filter { $0 >= 0x20 && $0 < 0x7f }
+        return program.isEmpty ? "unknown" : String(decoding: program.prefix(128), as: UTF8.self)
     }
 
     func fieldValidation(_ value: String?) throws(StatusError) -> FieldValidation {

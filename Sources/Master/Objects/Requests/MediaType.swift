@@ -9,6 +9,11 @@ package struct MediaType: Sendable, Hashable {
     var quality: Int = 1000
 
     package init?(_ text: some StringProtocol) {
+        // Most headers are one of these, and Swift splits text slowly.
+        if let plain = Encoding.mediaTypes.first(where: { $0.utf8.elementsEqual(text.utf8) }) {
+            (type, parameters) = (plain, [:])
+            return
+        }
         var pieces = text.split(separator: ";", omittingEmptySubsequences: true).map { Self.trim($0) }
         guard !pieces.isEmpty, !pieces[0].isEmpty else { return nil }
         type = pieces.removeFirst().lowercased()
@@ -24,8 +29,10 @@ package struct MediaType: Sendable, Hashable {
     }
 
     private static func trim(_ text: some StringProtocol) -> String {
-        let from = text.drop { $0 == " " || $0 == "\t" }
-        return String(from.reversed().drop { $0 == " " || $0 == "\t" }.reversed())
+        var bytes = Array(text.utf8)[...]
+        while bytes.first == 0x20 || bytes.first == 0x09 { bytes.removeFirst() }
+        while bytes.last == 0x20 || bytes.last == 0x09 { bytes.removeLast() }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// The clauses of an Accept header, best first; clauses of one quality keep their order.

@@ -1,0 +1,62 @@
+// Publishes the replica's status for other threads, after each round of the loop.
+import KVCore
+import Raft
+import Synchronization
+
+extension ReplicaLoop {
+    /// Reads the core in place. The compiler copies a large property of a class, with all its references, for each call
+    /// into another module, unless the access is exclusive.
+    @inline(never)
+    func look<Value>(_ read: (inout ReplicaCore) -> Value) -> Value { read(&core) }
+
+    /// Changes numbers in place; names and members only when they differ. The core is `inout` for the reason that
+    /// `look` has.
+    func publishStatus(_ core: inout ReplicaCore) {
+        let numbers = core.numbers
+        if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }
+        counters.appliedTotal = numbers.appliedIndex.rawValue
+        counters.changes = core.changes
+        counters.readsByLeaseTotal = core.raft.leaseFigures.reads
+        status.withLock { status in
+            if status.leader != numbers.leader || hasNewMembers { nameMembers(&status, numbers.leader) }
+            copy(numbers, of: &core, into: &status)
+        }
+        hasNewMembers = false
+    }
+
+    private func nameMembers(_ status: inout ReplicaStatus, _ leader: PeerID?) {
+        status.leader = leader
+        status.members = members
+        for i in status.members.indices where status.members[i].id == leader { status.members[i].isLeader = true }
+        status.leaderName = leader == configuration.id ? configuration.name : members.first { $0.id == leader }?.name
+    }
+
+    private func copy(_ numbers: ReplicaCore.Numbers, of core: inout ReplicaCore, into status: inout ReplicaStatus) {
+        switch numbers.role {
+        case .leader: status.role = .leader
+        case .candidate: status.role = .candidate
+        case .follower: status.role = numbers.isLearner ? .learner : .follower
+        }
+        status.term = numbers.term
+        status.commitIndex = numbers.commitIndex
+        status.appliedIndex = numbers.appliedIndex
+        status.revision = numbers.revision
+        status.compactRevision = numbers.compactRevision
+        status.leaderlessSince = leaderlessSince
+        status.stateTroubles = core.stateTroubles
+        status.isBehind = core.isQuarantined || core.awaitsState || core.lag > 1000
+        status.keyCount = numbers.keyCount
+        status.stateBytes = numbers.stateBytes
+        status.logBytes = core.raft.logBytes
+        status.watchCount = core.watchCount
+        status.leaseCount = numbers.leaseCount
+        status.refusesGrowth = numbers.refusesGrowth
+        status.entryVersion = numbers.entryVersion
+        status.pendingProposals = outcomes.count
+        status.isWitnessCounting = core.raft.isWitnessEngaged
+        status.hasJoined =
+            numbers.appliedIndex > .zero && !(configuration.joins && core.raft.isNewborn)
+            && core.raft.configuration.contains(configuration.id)
+        status.counters = counters
+    }
+}
