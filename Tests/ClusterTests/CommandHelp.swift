@@ -49,7 +49,7 @@ struct CommandHelp {
         let head = """
             # Commands and flags
 
-            This page is generated from the help texts by `make flags`. `tern COMMAND --help` explains a command in full.
+            This page is generated from the help texts by `make flags`. `tern COMMAND --help` says more.
 
             \(index.joined(separator: ",\n"))
             """

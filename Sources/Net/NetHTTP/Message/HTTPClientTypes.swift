@@ -5,7 +5,7 @@ import NetPKI
 
 /// Why a call failed. `.closed` means that the server may have seen the request; `.connect` and `.tls` that it has not.
 package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
-    /// No connection could be made (refused, unreachable, unknown name). `errno` is the system's error, if there is one.
+    /// No connection could be made (refused, unreachable, unknown name). `errno` is the system's error, if any.
     case connect(String, errno: Int32? = nil)
     case tls(String)
     /// The deadline passed.
