@@ -95,6 +95,10 @@ else ifeq ($(WHAT),api)
 	.build/release/bench api $(ROWS) --runs $(RUNS) --tern .build/release/tern $(addprefix --tern ,$(BESIDE)) \
 		$(addprefix --upstream ,$(UPSTREAM)) $(addprefix --url ,$(URL)) $(addprefix --ca ,$(CA)) \
 		$(addprefix --pid ,$(PIDS)) $(OPTIONS)
+else ifeq ($(WHAT),scale)
+	$(call quietly,--product tern)
+	$(call quietly,--product bench)
+	.build/release/bench scale $(addprefix --nodes ,$(NODES)) $(addprefix --pods ,$(PODS)) $(OPTIONS)
 else ifeq ($(WHAT),workloads)
 	@command -v etcd >/dev/null || (echo "installing etcd-server" && apt-get install -y -q \
 		--no-install-recommends --no-remove etcd-server)

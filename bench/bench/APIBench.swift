@@ -72,30 +72,32 @@ struct APIBench: ParsableCommand {
     private var chosen: [APIRow] { rows.isEmpty ? APIRow.allCases : rows.unique }
 
     func run() throws {
+        // A running server is measured first, since it cannot be reached from the network of the others.
+        let early = url.isEmpty ? try OwnNetwork.enter() : nil
         let scratch = try Leftovers.begin(in: folder)
         defer { Leftovers.clear() }
         Process.raiseFileLimit()
+        let running = url.isEmpty ? [] : try measureRunning(MultiThreadedEventLoopGroup(numberOfThreads: 1).next())
+        let started = tern.isEmpty && upstream == nil ? [] : try measureOwn(scratch, early ?? OwnNetwork.enter())
+        try APIReport(measurements: started + running).finish(in: results ?? (rows.isEmpty ? "bench/results" : ""))
+    }
+
+    private func measureOwn(_ scratch: String, _ hosts: [String]) throws -> [APIMeasurement] {
         let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
-        var report = APIReport()
-        for program in tern {
+        let programs = try tern.flatMap { program in
             // The nodes of the pods have no kubelets, and must stay ready all the same.
-            report.measurements += try measure(program.label, scratch, loop) {
+            try measure(program.label, ControlPlane(in: scratch, hosts: hosts), loop) {
                 try $0.startTern(program.path, graceSeconds: 86_400)
             }
         }
-        if let upstream {
-            report.measurements += try measure("kube-apiserver", scratch, loop) { try $0.startUpstream(upstream) }
-        }
-        if !url.isEmpty { report.measurements += try measureRunning(loop) }
-        try report.finish(in: results ?? (rows.isEmpty ? "bench/results" : ""))
+        guard let upstream else { return programs }
+        let servers = try ControlPlane(in: scratch, hosts: hosts)
+        return programs + (try measure("kube-apiserver", servers, loop) { try $0.startUpstream(upstream) })
     }
 
     private func measure(
-        _ system: String, _ scratch: String, _ loop: any EventLoop, start: (ControlPlane) throws -> Void
-    )
-        throws -> [APIMeasurement]
-    {
-        let servers = try ControlPlane(in: scratch)
+        _ system: String, _ servers: ControlPlane, _ loop: any EventLoop, start: (ControlPlane) throws -> Void
+    ) throws -> [APIMeasurement] {
         defer { servers.end() }
         do {
             try start(servers)
@@ -111,6 +113,7 @@ struct APIBench: ParsableCommand {
         try client.ask(APIRequest(path: "/api"))
         let session = APISession("url", client, pids: pid, sizes)
         Leftovers.defersSignal.store(true, ordering: .relaxed)
+        defer { Leftovers.defersSignal.store(false, ordering: .relaxed) }
         defer {
             do { try session.remove() } catch { say("url: not all was removed: \(error)") }
         }

@@ -111,9 +111,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         fields.add(name: ":method", value: request.method)
         fields.add(name: ":path", value: request.path)
         fields.add(name: ":scheme", value: "https")
-        let accept =
-            request.accept == .json ? "application/json, */*" : "application/vnd.kubernetes.protobuf,application/json"
-        fields.add(name: "accept", value: accept)
+        // client-go names JSON after protobuf; Tern would then answer in JSON.
+        fields.add(name: "accept", value: request.accept == .json ? "application/json, */*" : request.accept.rawValue)
         fields.add(name: "user-agent", value: "bench/v1.36.0 (linux/amd64) kubernetes/0000000")
         if let authorization { fields.add(name: "authorization", value: authorization) }
         if let body = request.body {

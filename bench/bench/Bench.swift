@@ -15,6 +15,7 @@ enum Main {
         let rest = Array(CommandLine.arguments.dropFirst(2))
         switch CommandLine.arguments.dropFirst().first {
         case "api": APIBench.main(rest)
+        case "scale": ScaleBench.main(rest)
         default: Bench.main()
         }
     }

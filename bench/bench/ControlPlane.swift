@@ -1,4 +1,4 @@
-// Three masters of Tern, or kube-apiserver over three members of etcd, started on loopback addresses of their own with
+// Three masters of Tern, or kube-apiserver over three members of etcd, started on addresses of the loopback device with
 // data on disk. No request goes to a port before the kernel shows that the started process listens on it.
 import Glibc
 import NIOCore
@@ -18,10 +18,9 @@ final class ControlPlane {
     private(set) var members: [Member] = []
     private var endpoints: [Endpoint] = []
 
-    init(in scratch: String) throws {
+    init(in scratch: String, hosts: [String]) throws {
         folder = "\(scratch)/servers"
-        let network = "127.\(Int.random(in: 1...254)).\(Int.random(in: 1...254))"
-        hosts = (1...3).map { "\(network).\($0)" }
+        self.hosts = hosts
         try Files.makeDirectory("\(folder)/pki", mode: 0o700)
     }
 

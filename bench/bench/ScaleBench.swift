@@ -1,0 +1,175 @@
+// `make bench WHAT=scale`: three masters serve simulated nodes and their pods while the leader is killed again and
+// again. Prints delays beside Kubernetes' objectives, CPU time and memory. A wrong answer or a pod that never starts
+// fails the run; a delay does not.
+import ArgumentParser
+import Glibc
+import NIOCore
+import NIOPosix
+import System
+
+struct ScaleBench: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bench scale", abstract: "Measure three masters with many simulated nodes and pods.")
+    @Option(help: "The program of Tern.") var tern = ".build/release/tern"
+    @Option(help: "Simulated nodes.") var nodes = 5000
+    @Option(help: "Pods. [default: 30 for each node]") var pods: Int?
+    @Option(help: "Seconds of load after all pods have started.") var seconds = 180
+    @Option(help: "Pods that are deleted, created and read each second of that time.") var rate = 50.0
+    @Option(help: "Seconds between kills of the leader, the first after half of them; 0: none.") var killEvery = 60
+    @Option(help: "The folder for the masters' data while they run.") var folder = "/tmp"
+
+    var podCount: Int { pods ?? nodes * 30 }
+
+    func validate() throws {
+        guard access(tern, X_OK) == 0 else { throw ValidationError("\(tern) is not a program") }
+        guard nodes > 0, podCount >= 10, podCount <= nodes * 100 else {
+            throw ValidationError("--pods is at least 10, and at most 100 for each of --nodes")
+        }
+        guard seconds > 0, rate > 0, killEvery == 0 || killEvery >= 10 else {
+            throw ValidationError("--seconds and --rate are above 0, and --kill-every is 0 or at least 10")
+        }
+    }
+
+    func run() throws {
+        let hosts = try OwnNetwork.enter()
+        let scratch = try Leftovers.begin(in: folder)
+        defer { Leftovers.clear() }
+        Process.raiseFileLimit()
+        let servers = try ControlPlane(in: scratch, hosts: hosts)
+        do {
+            // The default of Kubernetes, which fits renewals every 10 s.
+            try servers.startTern(tern, graceSeconds: 50)
+            let admin = try servers.administrator(on: MultiThreadedEventLoopGroup(numberOfThreads: 1).next())
+            let cluster = ScaleCluster(try servers.account(madeBy: admin), nodes: nodes, pods: podCount)
+            defer { admin.loop.execute { cluster.end() } }
+            say("processes \(servers.pids.map(String.init).joined(separator: ","))")
+            var run = ScaleRun(self, servers, admin, cluster)
+            try run.all()
+        } catch { throw BenchError.failed("\(error)\n\(servers.lastWords)") }
+    }
+}
+
+/// The phases of one run, on the main thread.
+private struct ScaleRun {
+    private static let restartSeconds = 5.0
+    private let options: ScaleBench
+    private let servers: ControlPlane
+    private let admin: APIClient
+    private let cluster: ScaleCluster
+    /// The CPU time of the masters that were killed.
+    private var killedSeconds = 0.0
+    private var kills = 0
+    private var bytesMax = (all: 0, one: 0)
+    private var lastWord = Clock.seconds()
+
+    init(_ options: ScaleBench, _ servers: ControlPlane, _ admin: APIClient, _ cluster: ScaleCluster) {
+        self.options = options
+        self.servers = servers
+        self.admin = admin
+        self.cluster = cluster
+    }
+
+    mutating func all() throws {
+        let (nodes, pods, cluster, rate) = (options.nodes, options.podCount, cluster, options.rate)
+        try cluster.start()
+        var before = usage
+        try wait { nodes - $0.nodes }
+        try report("\(nodes) nodes registered", count: nodes, since: before)
+        before = usage
+        try wait { pods - $0.startedCount }
+        try report("\(pods) pods started", count: pods, since: before)
+        before = usage
+        admin.loop.execute { cluster.replacePods(perSecond: rate) }
+        try killLeaders()
+        admin.loop.execute { cluster.replacePods(perSecond: nil) }
+        try wait { $0.waiting.count }
+        let replaced = try look { $0.startedCount - pods }
+        try report("\(replaced) pods replaced, leader killed \(kills) times", count: replaced, since: before)
+        say("\nKubernetes' objectives: p99 of writes and gets 1,000 ms, of pod starts 5,000 ms")
+    }
+
+    private var usage: Usage {
+        var now = Usage(servers.pids)
+        now.servers += killedSeconds
+        return now
+    }
+
+    private func look<Value: Sendable>(_ read: @escaping @Sendable (ScaleTally) -> Value) throws -> Value {
+        try admin.loop.submit { [tally = cluster.tally] in
+            if let fault = tally.fault { throw BenchError.failed(fault) }
+            return read(tally)
+        }.wait()
+    }
+
+    /// Sleeps briefly, notes the memory, and prints the progress every 15 s.
+    private mutating func pause() throws {
+        usleep(100_000)
+        guard !servers.pids.contains(where: Process.hasEnded) else { throw BenchError.failed("a master has ended") }
+        let bytes = servers.pids.map { Proc.memory($0, "VmRSS") }
+        bytesMax = (max(bytesMax.all, bytes.reduce(0, +)), max(bytesMax.one, bytes.max() ?? 0))
+        let state = try look { "\($0.nodes) nodes, \($0.startedCount) pods started, \($0.waiting.count) waiting" }
+        guard Clock.seconds() > lastWord + 15 else { return }
+        lastWord = Clock.seconds()
+        say("  \(state), \(bytes.reduce(0, +) >> 20) MiB")
+    }
+
+    /// Until nothing is missing; fails when the number has not changed for two minutes.
+    private mutating func wait(_ missing: @escaping @Sendable (ScaleTally) -> Int) throws {
+        var last = (count: Int.max, at: Clock.seconds())
+        while case let count = try look(missing), count > 0 {
+            if count != last.count { last = (count, Clock.seconds()) }
+            guard Clock.seconds() < last.at + APIClient.answerSecondsMax else {
+                throw BenchError.failed("no progress: \(count) nodes or pods are missing")
+            }
+            try pause()
+        }
+    }
+
+    private mutating func killLeaders() throws {
+        let end = Clock.seconds() + Double(options.seconds)
+        var next = options.killEvery == 0 ? .infinity : Clock.seconds() + Double(options.killEvery) / 2
+        while Clock.seconds() < end {
+            try pause()
+            guard Clock.seconds() >= next, let leader = try leader() else { continue }
+            next = Clock.seconds() + Double(options.killEvery)
+            killedSeconds += Proc.cpuSeconds(servers.members[leader].pid)
+            servers.kill(leader)
+            kills += 1
+            say("  killed the leader \(servers.members[leader].name)")
+            let restart = Clock.seconds() + Self.restartSeconds
+            while Clock.seconds() < restart { try pause() }
+            try servers.start(leader)
+        }
+    }
+
+    /// Nil while a master is not ready: a second kill would take the majority.
+    private func leader() throws -> Int? {
+        for (server, member) in servers.members.enumerated() {
+            guard Proc.listens(member.pid, on: member.place),
+                try admin.ask(APIRequest(path: "/readyz", status: nil), server: server).status == 200
+            else { return nil }
+        }
+        let name = try admin.ask(APIRequest(path: "/tern/status")).string("leader")
+        return servers.members.firstIndex { $0.name == name }
+    }
+
+    private mutating func report(_ title: String, count: Int, since before: Usage) throws {
+        let used = usage.since(before)
+        let (kinds, retries) = try look { tally in
+            defer { tally.forgetSamples() }
+            let kinds = [("writes", tally.writes), ("gets", tally.gets), ("lists", tally.lists)]
+            return (kinds + [("pod starts", tally.starts)], tally.retries)
+        }
+        say("\n\(title) in \(Report.number(used.seconds, 1)) s, \(Report.number(Double(count) / used.seconds, 0))/s")
+        for (name, var samples) in kinds where samples.count > 0 {
+            let delays = [("p50", 0.5), ("p99", 0.99), ("longest", 1)].map {
+                ("\($0) \(Report.number(samples.percentile($1), 1)) ms", 22)
+            }
+            say(Report.row([("  \(name)", -14), ("\(samples.count)", 9)] + delays))
+        }
+        let cores = [used.servers / used.seconds, used.own / used.seconds, used.otherCores].map { Report.number($0, 2) }
+        say("  cores: masters \(cores[0]), load \(cores[1]), other \(cores[2]); requests repeated: \(retries)")
+        say("  most memory: all masters \(bytesMax.all >> 20) MiB, one master \(bytesMax.one >> 20) MiB")
+        bytesMax = (0, 0)
+    }
+}

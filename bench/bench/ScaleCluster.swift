@@ -1,0 +1,82 @@
+// The simulated nodes and the users of `bench scale`. First the nodes register and pods fill them, as fast as the
+// masters allow; then pods are replaced and read at a fixed rate. Confined to the event loop.
+import NIOCore
+import System
+
+final class ScaleCluster: @unchecked Sendable {
+    /// Kubernetes' tested limit.
+    private static let podsPerNamespace = 3000
+    private static let registeringMax = 50
+    private static let waitingMax = 300
+    let tally = ScaleTally()
+    private let client: APIClient
+    private let nodeCount: Int
+    private let podCount: Int
+    private let users: [Caller]
+    private var nodes: [SimulatedNode] = []
+    private var created = 0
+    private var deleted = 0
+    private var replacing: (began: Double, perSecond: Double)?
+    /// The pod that was last created and is known to exist.
+    private var newest = 0
+
+    init(_ client: APIClient, nodes: Int, pods: Int) {
+        self.client = client
+        nodeCount = nodes
+        podCount = pods
+        users = (0..<12).map { [tally] in Caller(client, server: $0, tally) }
+    }
+
+    private var namespaceCount: Int { (podCount + Self.podsPerNamespace - 1) / Self.podsPerNamespace }
+    private func pods(of number: Int) -> String { "/api/v1/namespaces/scale-\(number % namespaceCount)/pods" }
+    private func path(of number: Int) -> String { "\(pods(of: number))/web-\(number)" }
+
+    /// On the main thread.
+    func start() throws {
+        try client.sendAll(namespaceCount) { .create("/api/v1/namespaces", Manifests.named("scale-\($0)")) }
+        try client.sendAll(namespaceCount) {
+            .create("/api/v1/namespaces/scale-\($0)/serviceaccounts", Manifests.named("bench"))
+        }
+        client.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(5)) { [self] task in
+            guard tally.isRunning else { return task.cancel() }
+            step()
+        }
+    }
+
+    /// Nil ends it.
+    func replacePods(perSecond: Double?) { replacing = perSecond.map { (Clock.seconds(), $0) } }
+
+    func end() {
+        tally.isRunning = false
+        for caller in users + nodes.map(\.caller) { caller.close() }
+    }
+
+    private func step() {
+        while nodes.count < min(nodeCount, tally.nodes + Self.registeringMax) {
+            nodes.append(SimulatedNode(nodes.count, client, tally))
+            nodes.last?.register()
+        }
+        while tally.nodes == nodeCount, created < podCount, tally.waiting.count < Self.waitingMax { create() }
+        guard let replacing else { return }
+        // A pod is deleted only after it has started, and never the one that is read.
+        while Double(deleted) < (Clock.seconds() - replacing.began) * replacing.perSecond,
+            tally.waiting["web-\(deleted)"] == nil, deleted + podCount / 2 < newest
+        {
+            let user = users[deleted % users.count]
+            user.call(APIRequest(method: "DELETE", path: path(of: deleted), accept: .protobuf), repeated: 404)
+            user.call(APIRequest(path: path(of: newest), accept: .protobuf, objects: 1))
+            deleted += 1
+            create()
+        }
+    }
+
+    private func create() {
+        let number = created
+        created += 1
+        tally.waiting["web-\(number)"] = Clock.nanoseconds()
+        let pod = Manifests.pod("web-\(number)", group: number / 100, node: nil)
+        users[number % users.count].call(.create(pods(of: number), pod), repeated: 409) { [self] _ in
+            newest = max(newest, number)
+        }
+    }
+}
