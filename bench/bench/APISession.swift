@@ -197,10 +197,15 @@ final class APISession: @unchecked Sendable {
     private func record(_ row: APIRow, in folder: String) throws -> pid_t {
         try Files.makeDirectory(folder, mode: 0o755)
         let (file, servers) = ("\(folder)/\(system)-\(row.rawValue)", pids.map(String.init).joined(separator: ","))
-        let pid = try Process.spawn(
-            ["perf", "record", "-g", "-p", servers, "-o", "\(file).data"], output: "\(file).log")
-        usleep(500_000)
-        guard !Process.hasEnded(pid) else { throw BenchError.failed("perf: \(Proc.text("\(file).log") ?? "")") }
+        try Files.writeInPlace([], to: "\(file).log")
+        // With a delay, perf says when it has begun.
+        let command = ["perf", "record", "-g", "--delay", "1", "-p", servers, "-o", "\(file).data"]
+        let pid = try Process.spawn(command, output: "\(file).log")
+        let deadline = Clock.seconds() + 30
+        while case let log = try Files.text("\(file).log"), log.firstRange(of: "Events enabled") == nil {
+            guard !Process.hasEnded(pid), Clock.seconds() < deadline else { throw BenchError.failed("perf: \(log)") }
+            usleep(20_000)
+        }
         return pid
     }
 

@@ -8,7 +8,7 @@ enum OwnNetwork {
     /// `CLONE_NEWNET` and `CLONE_NEWUSER`, which Glibc's overlay hides, as it hides `unshare`.
     private static let (newNetwork, newUser): (Int32, Int32) = (0x4000_0000, 0x1000_0000)
 
-    /// Moves the calling thread, and the threads and programs that it starts later. Returns three addresses for servers.
+    /// Moves the calling thread, and the threads and programs that it starts later. Returns addresses for servers.
     /// Without root this works only before a second thread has started; the addresses are of 127.0.0.0/8 otherwise.
     static func enter() throws -> [String] {
         let (user, group) = (geteuid(), getegid())
