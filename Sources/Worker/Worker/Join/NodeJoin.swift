@@ -192,7 +192,7 @@ package struct NodeJoin: Sendable {
                 }
                 await http.shutdown()
                 return pem
-            } catch HTTPClientError.connect(let why), HTTPClientError.timeout(let why) {
+            } catch HTTPClientError.connect(let why, _), HTTPClientError.timeout(let why) {
                 last = "\(why). Check that the master runs, and that its firewall lets in TCP port \(server.port)"
             } catch {
                 last = "\(error)"
