@@ -34,7 +34,7 @@ let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
 /// Folders of targets that have a README of their own (SwiftPM wants it named).
 let described: Set<String> = [
     "System", "Raft", "Net/NetGRPC", "Net/NetPKI", "Net/NetBalancer", "Net/NetHTTP", "Worker/CRI", "Worker/Pods",
-    "Worker/Kubelet", "Master/Controllers",
+    "Worker/NodeHost", "Worker/PodStorage", "Worker/Kubelet", "Master/Controllers",
     "Master/Objects", "Master/Kinds", "Master/Access", "Master/Admission", "Master/APIServer", "Master/Scheduler",
     "API/CEL"
 ]
@@ -164,10 +164,16 @@ let package = Package(
         module("CRI", in: "Worker/CRI", ["API", "NetGRPC", "Protobuf", nio, logging]),
         module("Pods", in: "Worker/Pods", ["CRI", "API", crypto]),
         module(
+            "NodeHost", in: "Worker/NodeHost",
+            ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux", nio, logging]),
+        module(
+            "PodStorage", in: "Worker/PodStorage",
+            ["NodeHost", "Pods", "CRI", "API", "NetGRPC", "NetPKI", "Protobuf", "System", "CLinux", nio, logging]),
+        module(
             "Kubelet", in: "Worker/Kubelet",
             [
-                "Pods", "CRI", "API", "APIClient", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI", "Protobuf", "Tracing",
-                "System", "CLinux", nio, http1, logging
+                "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
+                "Protobuf", "Tracing", "System", nio, http1, logging
             ]),
         module("Proxy", in: "Worker/Proxy", ["API", "CLinux", "Network", logging]),
         module("Network", in: "Worker/Network", ["API", "CLinux", logging]),
@@ -175,8 +181,9 @@ let package = Package(
         module(
             "Worker", in: "Worker/Worker",
             [
-                "API", "APIClient", "ProcessLog", "Kubelet", "Pods", "CRI", "Proxy", "Network", "DNSServer", "NetHTTP",
-                "NetBalancer", "NetPKI", "Tracing", "System", "CLinux", nio, posix, http1, crypto, logging
+                "API", "APIClient", "ProcessLog", "Kubelet", "NodeHost", "Pods", "CRI", "Proxy", "Network",
+                "DNSServer", "NetHTTP", "NetBalancer", "NetPKI", "Tracing", "System", "CLinux", nio, posix,
+                http1, crypto, logging
             ]),
         // The executable
         .executableTarget(
@@ -270,9 +277,8 @@ let package = Package(
         tests(
             "WorkerTests",
             [
-                "TestDisk", "TestSupport", "Kubelet", "Pods", "CRI", "Proxy", "Network", "DNSServer", "Worker", "API",
-                "NetDNS",
-                "NetGRPC", "NetHTTP", "Scheduler", "System",
+                "TestDisk", "TestSupport", "Kubelet", "PodStorage", "NodeHost", "Pods", "CRI", "Proxy", "Network",
+                "DNSServer", "Worker", "API", "NetDNS", "NetGRPC", "NetHTTP", "Scheduler", "System",
                 "NetPKI", "NetBalancer", "NetPlaces", "Protobuf", "Tracing", "CLinux", nio, posix, logging
             ]),
         tests("ChaosTests", ["ChaosCore"]),

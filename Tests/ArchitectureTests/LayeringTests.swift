@@ -75,10 +75,18 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/Worker/CRI", ["API", "NetGRPC", "Protobuf"]),
         ("Sources/Worker/Pods", ["CRI", "API"]),
         (
+            "Sources/Worker/NodeHost",
+            ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux"]
+        ),
+        (
+            "Sources/Worker/PodStorage",
+            ["NodeHost", "Pods", "CRI", "API", "NetGRPC", "NetPKI", "Protobuf", "System", "CLinux"]
+        ),
+        (
             "Sources/Worker/Kubelet",
             [
-                "Pods", "CRI", "API", "APIClient", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI", "Protobuf", "Tracing",
-                "System", "CLinux"
+                "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
+                "Protobuf", "Tracing", "System"
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
@@ -91,7 +99,7 @@ func imports(_ text: String) -> Set<String> {
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSecretbox", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "CBuild"
+        "CBuild", "NodeHost", "PodStorage"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

@@ -2,6 +2,7 @@
 import API
 import Glibc
 import Kubelet
+import NodeHost
 import Pods
 import System
 import Testing

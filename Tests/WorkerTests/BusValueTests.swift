@@ -1,5 +1,5 @@
 // Values in messages of D-Bus: every value that can be written is read as it was, and no bytes make the reader crash.
-import Kubelet
+import NodeHost
 import Testing
 
 private struct Seeded: RandomNumberGenerator {

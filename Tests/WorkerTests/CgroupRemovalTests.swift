@@ -1,7 +1,7 @@
 // The groups of pods and containers: found below any mount, removed on the kernel's real hierarchy.
 import CRI
 import Glibc
-import Kubelet
+import NodeHost
 import System
 import TestSupport
 import Testing

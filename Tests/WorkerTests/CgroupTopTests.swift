@@ -1,6 +1,6 @@
 // The top of a delegated cgroup v2 hierarchy, on plain files in the kernel's place: what is written where.
 import Glibc
-import Kubelet
+import NodeHost
 import System
 import Testing
 

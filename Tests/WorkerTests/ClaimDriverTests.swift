@@ -6,6 +6,8 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetGRPC
+import NodeHost
+import PodStorage
 import Pods
 import Protobuf
 import Synchronization

@@ -5,6 +5,8 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetGRPC
+import NodeHost
+import PodStorage
 import Pods
 import Protobuf
 import Synchronization

@@ -2,6 +2,7 @@
 import API
 import Kubelet
 import Logging
+import NodeHost
 import TestSupport
 import Testing
 

@@ -1,6 +1,6 @@
 // Passes TCP connections on to a server of loopback, as a network that is slow or breaks would.
 import Glibc
-import Kubelet
+import NodeHost
 import Synchronization
 import Testing
 

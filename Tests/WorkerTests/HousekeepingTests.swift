@@ -6,6 +6,8 @@ import Kubelet
 import Logging
 import NIOCore
 import NIOPosix
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System

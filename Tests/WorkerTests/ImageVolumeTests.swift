@@ -3,6 +3,7 @@ import API
 import CRI
 import Glibc
 import Kubelet
+import PodStorage
 import Pods
 import Synchronization
 import System

@@ -1,8 +1,9 @@
 // Volumes behind claims, and the directories of volumes that no claim uses any more.
 import API
 import Glibc
-import Kubelet
 import Logging
+import NodeHost
+import PodStorage
 import System
 import TestSupport
 import Testing

@@ -3,6 +3,8 @@ import API
 import CRI
 import Glibc
 import Kubelet
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System

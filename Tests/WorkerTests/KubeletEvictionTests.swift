@@ -1,6 +1,7 @@
 // Which pods have to go when they or the node are beyond their limits. Figures in, victims out.
 import API
 import Kubelet
+import NodeHost
 import Pods
 import Testing
 

@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
+import NodeHost
 import Pods
 import System
 import TestSupport

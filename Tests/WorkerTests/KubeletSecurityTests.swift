@@ -2,6 +2,7 @@
 import API
 import CRI
 import Kubelet
+import NodeHost
 import Pods
 import Synchronization
 import System

@@ -8,6 +8,7 @@ import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
+import NodeHost
 import Pods
 import Synchronization
 import System

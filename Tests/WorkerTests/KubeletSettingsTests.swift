@@ -1,7 +1,7 @@
 // A pod's spec in the form that the runtime gets: environments, resources, names, DNS, security. Pure.
 import API
 import CRI
-import Kubelet
+import NodeHost
 import Pods
 import Protobuf
 import Testing

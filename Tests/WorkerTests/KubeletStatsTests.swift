@@ -3,6 +3,7 @@ import API
 import CRI
 import Glibc
 import Kubelet
+import NodeHost
 import Pods
 import System
 import Testing

@@ -1,6 +1,7 @@
 // Files of projected volumes on a real directory: all at once, nothing outside.
 import Glibc
-import Kubelet
+import NodeHost
+import PodStorage
 import System
 import Testing
 

@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import NetHTTP
+import NodeHost
 import Synchronization
 import System
 import Testing

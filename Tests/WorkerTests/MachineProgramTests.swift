@@ -4,6 +4,8 @@ import CRI
 import Glibc
 import Kubelet
 import Logging
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import Testing

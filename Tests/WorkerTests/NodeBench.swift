@@ -5,6 +5,7 @@ import Kubelet
 import Logging
 import NIOCore
 import NIOPosix
+import NodeHost
 import Pods
 
 struct NodeBench {

@@ -1,6 +1,7 @@
 // The Node object belongs to others too: what cloud controllers and administrators write there stays.
 import API
 import Kubelet
+import NodeHost
 import Pods
 import Testing
 

@@ -4,6 +4,7 @@ import API
 import CRI
 import Kubelet
 import Logging
+import PodStorage
 import Pods
 import System
 import TestDisk

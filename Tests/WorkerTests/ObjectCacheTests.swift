@@ -1,6 +1,6 @@
 // ConfigMaps and Secrets that volumes show: followed, not asked for again and again.
 import API
-import Kubelet
+import PodStorage
 import Pods
 import Synchronization
 import Testing

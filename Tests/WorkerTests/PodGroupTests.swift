@@ -2,7 +2,7 @@
 // properties of systemd's units.
 import API
 import CRI
-import Kubelet
+import NodeHost
 import Pods
 import Testing
 

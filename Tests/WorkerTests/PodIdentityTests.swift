@@ -2,8 +2,8 @@
 // signal and the swap that a container gets.
 import API
 import CRI
-import Kubelet
 import NetPKI
+import PodStorage
 import Pods
 import TestSupport
 import Testing

@@ -1,7 +1,7 @@
 // CPU weights of the pods' QoS classes, on plain files in the kernel's place.
 import API
 import CRI
-import Kubelet
+import NodeHost
 import Pods
 import System
 import Testing

@@ -3,6 +3,7 @@
 import API
 import Glibc
 import Kubelet
+import NodeHost
 import Pods
 import System
 import TestSupport

@@ -1,6 +1,5 @@
 // Scheduler and kubelet count the requests of a pod alike: else a kubelet would refuse pods after they were bound.
 import API
-import Kubelet
 import Pods
 import Scheduler
 import Testing

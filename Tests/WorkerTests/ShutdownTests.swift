@@ -5,6 +5,7 @@ import Glibc
 import Kubelet
 import Logging
 import NIOPosix
+import NodeHost
 import Pods
 import System
 import TestSupport

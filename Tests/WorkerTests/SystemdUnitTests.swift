@@ -2,7 +2,7 @@
 // kernel's files are plain ones here.
 import CRI
 import Glibc
-import Kubelet
+import NodeHost
 import System
 import TestSupport
 import Testing

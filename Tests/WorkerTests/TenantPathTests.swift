@@ -5,6 +5,8 @@ import CRI
 import Glibc
 import Kubelet
 import Logging
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System

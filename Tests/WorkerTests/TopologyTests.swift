@@ -1,6 +1,6 @@
 // NUMA nodes: which of them a pod's resources come from, on machines with one, two and eight.
 import API
-import Kubelet
+import NodeHost
 import Pods
 import System
 import Testing

@@ -6,6 +6,8 @@ import Logging
 import NIOCore
 import NetHTTP
 import NetPKI
+import NodeHost
+import PodStorage
 import Pods
 import System
 

@@ -1,7 +1,7 @@
 // Settings of the node that come as texts, in a kubelet's notation: what is malformed, or more than this machine has,
 // is refused before anything starts.
 import API
-import Kubelet
+import NodeHost
 import Pods
 
 extension WorkerConfiguration {

@@ -2,11 +2,11 @@
 import API
 import CRI
 import Glibc
-import Kubelet
 import NetBalancer
 import NetHTTP
 import NetPKI
 import Network
+import NodeHost
 import Pods
 import ProcessLog
 import Proxy

@@ -14,6 +14,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Network
+import NodeHost
 import Pods
 import ProcessLog
 import Proxy

@@ -3,6 +3,7 @@
 import API
 import CRI
 import Logging
+import NodeHost
 import Pods
 import System
 

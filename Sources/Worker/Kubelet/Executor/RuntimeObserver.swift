@@ -2,6 +2,7 @@
 // list shows that it changed. Sandboxes and containers without our mark are invisible here.
 import CRI
 import Glibc
+import NodeHost
 import Pods
 import Synchronization
 import System

@@ -2,6 +2,7 @@
 // Served under `/steps/UID`, and sent as spans where a collector is configured. In memory only, with limits: the oldest
 // pods go first, and of a pod that starts again and again the first and the latest steps stay.
 import API
+import NodeHost
 import Pods
 import Synchronization
 import System

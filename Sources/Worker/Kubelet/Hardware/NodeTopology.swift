@@ -5,6 +5,8 @@ import API
 import CRI
 import Logging
 import NetGRPC
+import NodeHost
+import PodStorage
 import Pods
 
 package final class NodeTopology: Sendable {

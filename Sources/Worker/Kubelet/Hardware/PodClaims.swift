@@ -3,6 +3,8 @@
 // scheduler.
 import API
 import Logging
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System

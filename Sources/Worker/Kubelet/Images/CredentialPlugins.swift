@@ -2,6 +2,7 @@
 // long as the plugin says, for the image, its registry, or everything.
 import API
 import Logging
+import NodeHost
 import Pods
 import Synchronization
 import System

@@ -1,6 +1,7 @@
 // Pulls images: one pull at a time for an image with the same credentials, and a bounded number of pulls together where
 // the node says so. A pull that pods share goes on when one of them no longer waits.
 import CRI
+import NodeHost
 import Pods
 import Synchronization
 import System

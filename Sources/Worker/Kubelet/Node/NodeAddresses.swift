@@ -1,6 +1,7 @@
 // The addresses in a node's status. The kubelet knows InternalIP and Hostname; cloud controllers and administrators add
 // others, which stay. Pure.
 import API
+import NodeHost
 
 enum NodeAddresses {
     private static let ownTypes = ["InternalIP", "Hostname"]

@@ -4,6 +4,7 @@
 import API
 import CRI
 import Logging
+import NodeHost
 import Pods
 import Synchronization
 import System

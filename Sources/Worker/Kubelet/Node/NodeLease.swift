@@ -4,6 +4,7 @@ import API
 import Logging
 import NIOCore
 import NetHTTP
+import NodeHost
 import Pods
 import System
 

@@ -1,6 +1,7 @@
 // The Node object, computed from the machine's facts and state. Pure; texts are upstream's.
 import API
 import CRI
+import NodeHost
 import Pods
 
 /// Everything that a report of the node is made of.

@@ -3,6 +3,7 @@
 import API
 import CRI
 import NetHTTP
+import NodeHost
 import Pods
 import ProcessLog
 import System

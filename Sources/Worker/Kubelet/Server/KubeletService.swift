@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NetHTTP
+import NodeHost
 import Pods
 import System
 

@@ -3,6 +3,7 @@
 import Glibc
 import NIOCore
 import NetHTTP
+import NodeHost
 import Pods
 import Synchronization
 import System

@@ -5,6 +5,8 @@ import API
 import Logging
 import NIOCore
 import NetGRPC
+import NodeHost
+import PodStorage
 import Pods
 import Protobuf
 import System

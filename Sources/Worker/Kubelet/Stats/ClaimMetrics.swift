@@ -5,6 +5,8 @@ import API
 import Glibc
 import Logging
 import NetHTTP
+import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System

@@ -3,6 +3,7 @@
 // that hold several and for the sandbox, which carries the pod's network: so it is with containerd, and dashboards
 // count on it.
 import CRI
+import NodeHost
 import Pods
 
 package enum ContainerMetrics {

@@ -1,6 +1,7 @@
 // The usage of the node, its pods and their containers at one moment, as values. The collector fills them; metrics, the
 // summary and eviction read them. A figure that is not known is nil, never a guess.
 import CRI
+import NodeHost
 import Pods
 
 package struct InterfaceUsage: Sendable, Equatable {

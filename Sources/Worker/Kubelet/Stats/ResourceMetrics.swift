@@ -1,4 +1,5 @@
 // `/metrics/resource`: what metrics-server reads for `kubectl top` and for autoscaling. Names are upstream's.
+import NodeHost
 import Pods
 
 package enum ResourceMetrics {

@@ -1,6 +1,7 @@
 // `/stats/summary`: the same figures as one object, as upstream's `stats/v1alpha1` names them.
 import API
 import CRI
+import NodeHost
 import Pods
 
 package enum StatsSummary {

@@ -2,6 +2,7 @@
 // one that exceeds its requests most. A value: figures and the time go in, conditions and victims come out. Order,
 // messages and conditions are upstream's; critical pods are never victims.
 import API
+import NodeHost
 import Pods
 
 package struct Eviction: Sendable {

@@ -3,6 +3,8 @@
 import API
 import CRI
 import Logging
+import NodeHost
+import PodStorage
 import Pods
 import System
 

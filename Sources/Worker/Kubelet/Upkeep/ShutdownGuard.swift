@@ -2,6 +2,7 @@
 // the worker goes on: pods then end with the machine.
 import API
 import Logging
+import NodeHost
 import Pods
 import Synchronization
 import System

@@ -2,8 +2,8 @@
 // table drops: pods would reach neither DNS nor the API. The worker changes no table but its own. It logs the commands
 // that make the firewall pass pods' packets, and runs them when the operator has asked for that.
 import API
-import Kubelet
 import Logging
+import NodeHost
 
 struct FirewallAgent {
     /// A firewall that is reloaded may lose rules, so that it must be looked at again.

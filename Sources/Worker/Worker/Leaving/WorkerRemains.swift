@@ -1,9 +1,9 @@
 // Ends what outlives a worker's program: containers, containerd, their mounts and cgroups, devices, routes and tables
 // of the pods' network. The program must have ended, or it starts everything again. Data on disks stay.
+import NodeHost
 import System
 import CRI
 import Glibc
-import Kubelet
 import Logging
 import Network
 import Pods

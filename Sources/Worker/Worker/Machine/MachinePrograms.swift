@@ -1,5 +1,5 @@
 // Runs programs of this machine for the kubelet, on threads that may block.
-import Kubelet
+import NodeHost
 
 extension ProgramRunner {
     package static let ofThisMachine = ProgramRunner { call in

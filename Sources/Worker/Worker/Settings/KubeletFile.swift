@@ -2,7 +2,7 @@
 // is one list of settings, and a flag that is given wins because it comes later. Fields without a counterpart are told
 // by name; a value of the wrong type is an error. Pure.
 import API
-import Kubelet
+import NodeHost
 
 package struct KubeletFile: Sendable {
     /// The result of one field of the file.

@@ -1,0 +1,70 @@
+// How much of a node's memory and disks must stay free. Defaults are upstream's for Linux.
+import API
+
+package struct EvictionThresholds: Sendable, Equatable {
+    /// Bytes, or a share of the whole.
+    package enum Amount: Sendable, Equatable {
+        case bytes(Int64)
+        case percent(Double)
+
+        package func of(_ capacity: Int64) -> Int64 {
+            switch self {
+            case .bytes(let bytes): bytes
+            case .percent(let percent): Int64(Double(capacity) * percent / 100)
+            }
+        }
+    }
+
+    /// The signals, named as in upstream's flag.
+    package enum Signal: String, Sendable, CaseIterable {
+        case memory = "memory.available"
+        case nodeFS = "nodefs.available"
+        case nodeInodes = "nodefs.inodesFree"
+        case imageFS = "imagefs.available"
+        case imageInodes = "imagefs.inodesFree"
+        case processes = "pid.available"
+
+        /// The resource as messages call it.
+        package var resource: String {
+            switch self {
+            case .memory: "memory"
+            case .nodeFS, .imageFS: "ephemeral-storage"
+            case .nodeInodes, .imageInodes: "inodes"
+            case .processes: "pids"
+            }
+        }
+        package var condition: String {
+            switch self {
+            case .memory: "MemoryPressure"
+            case .processes: "PIDPressure"
+            default: "DiskPressure"
+            }
+        }
+        /// Unused images could make room.
+        package var isOfDisk: Bool { condition == "DiskPressure" }
+    }
+
+    package private(set) var amounts: [Signal: Amount] = [
+        .memory: .bytes(100 << 20), .nodeFS: .percent(10), .nodeInodes: .percent(5), .imageFS: .percent(15),
+        .imageInodes: .percent(5)
+    ]
+
+    package init() {}
+
+    /// From `memory.available<100Mi,nodefs.available<10%`: what is not named has no threshold, as upstream. nil for
+    /// anything else.
+    package init?(_ text: String) {
+        amounts = [:]
+        for part in text.split(separator: ",") {
+            let sides = part.split(separator: "<", omittingEmptySubsequences: false)
+            guard sides.count == 2, let signal = Signal(rawValue: String(sides[0])) else { return nil }
+            if sides[1].hasSuffix("%") {
+                guard let percent = Double(sides[1].dropLast()), (0...100).contains(percent) else { return nil }
+                amounts[signal] = .percent(percent)
+            } else {
+                guard let quantity = Quantity(String(sides[1])), !quantity.isNegative else { return nil }
+                amounts[signal] = .bytes(quantity.value)
+            }
+        }
+    }
+}

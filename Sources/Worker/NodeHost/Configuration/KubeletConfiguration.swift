@@ -1,0 +1,152 @@
+// Everything that decides how a kubelet works, as one value. Read from flags and files by the executable only.
+// Defaults are upstream's where it has them. It must never read the environment itself.
+import API
+import CRI
+import NetPKI
+import Pods
+import ProcessLog
+import Tracing
+
+package struct KubeletConfiguration: Sendable {
+    package var nodeName: String
+    /// The node's own addresses, the main one first.
+    package var nodeIPs: [String]
+    package var hostname: String
+    package var rootDirectory = "/var/lib/kubelet"
+    package var podLogsDirectory = "/var/log/pods"
+    package var containerLogsDirectory = "/var/log/containers"
+    /// Shown to administrators under `/logs/`.
+    package var systemLogsDirectory = "/var/log"
+    package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
+    /// Why pods have no network; nil: they have one.
+    package var networkProblem: @Sendable () -> String? = { nil }
+    package var clusterDNS = ["10.96.0.10"]
+    package var clusterDomain = "cluster.local"
+    package var allowedSysctls = AllowedSysctls()
+    package var resolvConf = "/etc/resolv.conf"
+    /// The real resolvers where `resolvConf` names a stub on this machine that pods cannot reach (systemd-resolved).
+    package var resolvedConf = "/run/systemd/resolve/resolv.conf"
+    package var hostsFile = "/etc/hosts"
+    package var cgroupMount = "/sys/fs/cgroup"
+    /// Pods' groups stand in `<cgroupRoot>/kubepods`.
+    package var cgroupRoot = "/"
+    package var makesPodCgroups = true
+    /// The maker of containers' groups, for a runtime that does not say; nil: unknown.
+    package var groupDriver: GroupDriver?
+    /// systemd runs this machine.
+    package var hasSystemd = SystemdUnits.isRunning
+    package var systemd = SystemdUnits()
+    /// When a container has too little memory, the kernel ends one of its processes instead of all.
+    package var endsSingleProcesses = false
+    /// Labels beside `kubernetes.io/{hostname,os,arch}`, which the node gets where it lacks them.
+    package var labels: [String: String] = [:]
+    /// `key=value:Effect` split up; set when the node is created.
+    package var taints: [(key: String, value: String, effect: String)] = []
+    /// Processors that no container gets for itself; nil: containers of all pods share all processors.
+    package var reservedProcessors: CPUSet?
+    /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
+    package var topology = TopologySettings()
+    package var swapBehavior = SwapBehavior.noSwap
+    package var registersNode = true
+    /// How pods end when the machine shuts down; nil: with it.
+    package var shutdown: ShutdownPlan?
+    package var logind = Logind()
+    package var limits = NodeLimits()
+    package var cloud = CloudPlace()
+    /// Processes and threads that one pod may have; 0: any number.
+    package var podProcessesMax: Int64 = 0
+    /// Containers that name no seccomp profile get the runtime's.
+    package var hasSeccompDefault = false
+    package var version = ProgramBuild.version
+    /// The commit that this program reports; nil: unknown.
+    package var build: ProgramBuild?
+    package var leaseSeconds: Int64 = 8
+    package var leaseRenewEvery: Nanoseconds = .seconds(2)
+    package var statusUpdateEvery: Nanoseconds = .seconds(10)
+    package var statusReportEvery: Nanoseconds = .seconds(300)
+    package var relistEvery: Nanoseconds = .seconds(1)
+    package var housekeepingEvery: Nanoseconds = .seconds(10)
+    /// User and group ids for pods with user namespaces of their own.
+    package var userIDs = UserRanges.everything
+    /// Images that are pulled at a time; nil: any number.
+    package var imagePullsMax: Int?
+    /// Shares of a disk that must stay free, and memory: below it pods are evicted.
+    package var evictionThresholds = EvictionThresholds()
+    package var sandboxImage = ""
+    /// Programs in `credentialPluginDirectory` that know who may pull which image.
+    package var credentialPlugins: [CredentialPluginSettings] = []
+    package var credentialPluginDirectory = ""
+    package var programs = ProgramRunner.none
+    /// A folder with manifests of static pods, or one manifest; nil: none.
+    package var staticPodDirectory: String?
+    /// The logs of this process, whose parts are shown as pods.
+    package var ownLogs: ComponentLogs?
+    /// Answers with manifests of static pods; nil: none.
+    package var staticPodURL: String?
+    package var listenHost = "0.0.0.0"
+    package var port = 10250
+    /// Of 127.0.0.1, for programs of this machine that ask for the kubelet's health; nil: none.
+    package var healthPort: Int?
+    /// nil: no server.
+    package var serverTLS: ServerTLS?
+    /// Gets a span of every step of a pod's start; nil: none.
+    package var tracer: Tracer?
+    var streamingIdleSeconds: Int64 = 4 * 3600
+
+    package init(nodeName: String, nodeIPs: [String]) {
+        self.nodeName = nodeName
+        self.nodeIPs = nodeIPs
+        hostname = nodeName
+    }
+}
+
+extension KubeletConfiguration {
+    /// The sources of static pods that will report.
+    package var manifestSources: Set<ManifestSource> {
+        Set([staticPodDirectory.map { _ in .file }, staticPodURL.map { _ in .http }].compactMap(\.self))
+    }
+
+    /// nil: the kubelet makes no groups.
+    package var driverFinding: DriverFinding? {
+        makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
+    }
+
+    /// The settings under upstream's names, as `/configz` shows them.
+    package var shown: JSON {
+        func time(_ nanoseconds: Nanoseconds) -> JSON { .string("\(nanoseconds / 1_000_000_000)s") }
+        return [
+            "address": .string(listenHost), "port": .int(Int64(port)), "clusterDomain": .string(clusterDomain),
+            "clusterDNS": .array(clusterDNS.map { .string($0) }), "maxPods": .int(Int64(limits.podsMax)),
+            "podPidsLimit": .int(podProcessesMax > 0 ? podProcessesMax : -1),
+            "seccompDefault": .bool(hasSeccompDefault),
+            "registerNode": .bool(registersNode), "staticPodPath": .string(staticPodDirectory ?? ""),
+            "staticPodURL": .string(staticPodURL ?? ""),
+            "cgroupRoot": .string(cgroupRoot), "cgroupsPerQOS": .bool(makesPodCgroups),
+            "singleProcessOOMKill": .bool(endsSingleProcesses),
+            "resolvConf": .string(resolvConf), "containerRuntimeEndpoint": .string(runtimeEndpoint),
+            "containerLogMaxSize": .string(Quantity(limits.containerLogBytesMax, format: .binary).text),
+            "containerLogMaxFiles": .int(Int64(limits.containerLogFilesMax)),
+            "imageGCHighThresholdPercent": .int(Int64(limits.imageGCHighPercent)),
+            "imageGCLowThresholdPercent": .int(Int64(limits.imageGCLowPercent)),
+            "systemReserved": limits.systemReserved.shown, "kubeReserved": limits.kubeReserved.shown,
+            "providerID": .string(cloud.providerID),
+            "cpuManagerPolicy": reservedProcessors == nil ? "none" : "static",
+            "reservedSystemCPUs": .string(reservedProcessors?.text ?? ""),
+            "topologyManagerPolicy": .string(topology.policy?.rawValue ?? "none"),
+            "topologyManagerScope": .string(topology.scope.rawValue),
+            "memoryManagerPolicy": topology.reservedMemory == nil ? "None" : "Static",
+            "reservedMemory": .array(topology.shownReservations),
+            "memorySwap": ["swapBehavior": .string(swapBehavior.rawValue)],
+            "shutdownGracePeriod": .string("\(shutdown?.seconds ?? 0)s"),
+            "shutdownGracePeriodCriticalPods": .string("\(shutdown?.groups.last?.seconds ?? 0)s"),
+            "serializeImagePulls": .bool(imagePullsMax == 1),
+            "maxParallelImagePulls": imagePullsMax.map { .int(Int64($0)) } ?? .null,
+            "imagePullCredentialsVerificationPolicy": "NeverVerifyPreloadedImages",
+            "nodeLeaseDurationSeconds": .int(leaseSeconds), "nodeStatusUpdateFrequency": time(statusUpdateEvery),
+            "nodeStatusReportFrequency": time(statusReportEvery),
+            "streamingConnectionIdleTimeout": .string("\(streamingIdleSeconds)s"),
+            "authentication": ["anonymous": ["enabled": false], "webhook": ["enabled": true]],
+            "authorization": ["mode": "Webhook"], "enableSystemLogHandler": true
+        ]
+    }
+}

@@ -1,0 +1,32 @@
+// How much of the machine its pods may use, and how much of its disk their images and logs. Defaults are the kubelet's.
+// Pure.
+import API
+import Pods
+
+package struct NodeLimits: Sendable, Equatable {
+    package var podsMax = 110
+    /// For the machine's own programs, and for the worker and its runtime.
+    package var systemReserved = ReservedAmounts()
+    package var kubeReserved = ReservedAmounts()
+    /// Thousandths of the processors that were named one by one, in place of those amounts; nil: none were.
+    package var reservedMilliCPU: Int64?
+    package var containerLogBytesMax: Int64 = 10 << 20
+    package var containerLogFilesMax = 5
+    /// Unused images go when their disk is fuller than the upper limit, until it is below the lower one.
+    package var imageGCHighPercent = 85
+    package var imageGCLowPercent = 80
+
+    package init() {}
+}
+
+extension MachineFacts {
+    /// Takes in what pods cannot request: the reserved amounts, and what must stay free, or pods are evicted.
+    /// `processors`: those that no container gets for itself; they are the whole reservation.
+    package mutating func reserve(_ limits: NodeLimits, processors: CPUSet?, _ thresholds: EvictionThresholds) {
+        reserved = limits.systemReserved + limits.kubeReserved
+        reservedMilliCPU =
+            processors.map { Int64($0.numbers.count) * 1000 } ?? limits.reservedMilliCPU ?? reserved.milliCPU
+        reservedMemoryBytes = reserved.memoryBytes + (thresholds.amounts[.memory]?.of(memoryBytes) ?? 0)
+        reservedStorageBytes = reserved.storageBytes + (thresholds.amounts[.nodeFS]?.of(diskBytes) ?? 0)
+    }
+}

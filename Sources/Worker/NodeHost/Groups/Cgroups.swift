@@ -1,0 +1,190 @@
+// The pods' cgroups: made before a pod's sandbox with the pod's own limits, changed by a resize, removed after it, and
+// read for metrics. A group whose name ends with `.slice` is a unit of systemd, which makes, limits and ends it; calls
+// then wait. `CgroupLayout` hides the differences between versions 1 and 2. Best effort where the kernel lacks a
+// controller; it must never touch a group outside `PodGroups.top`.
+import CRI
+import Glibc
+import System
+
+/// One version of the kernel's interface: where groups stand and which file says what. Pure but for reading.
+protocol CgroupLayout: Sendable {
+    /// The directories below which every group exists.
+    var hierarchies: [String] { get }
+    /// The directory in which a group's processes are listed.
+    func processes(_ group: String) -> String
+    /// Paths and values that put limits in place; a limit that is nil in `resources` is left out.
+    func limits(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)]
+    /// The values to be written so that groups may be made below `directory`.
+    func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)]
+    func usage(_ group: String) -> GroupUsage?
+    /// The file with the limit of a group's memory in bytes; it has no number, or a huge one, without a limit.
+    func memoryLimitFile(_ group: String) -> String
+}
+
+package struct Cgroups: Sendable {
+    private let layout: any CgroupLayout
+    private let units: SystemdUnits
+    let places = Places(8)
+    let mount: String
+
+    package init(mount: String = "/sys/fs/cgroup", units: SystemdUnits = SystemdUnits()) {
+        self.mount = mount
+        self.units = units
+        layout = Files.exists(mount + "/cgroup.controllers") ? CgroupV2(mount: mount) : CgroupV1(mount: mount)
+    }
+
+    package var isVersion2: Bool { layout is CgroupV2 }
+
+    /// Whether a group has a file of version 2: some depend on how the kernel was built and started.
+    package func has(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
+
+    /// Makes the group with everything above it and sets the limits. Returns what the kernel refused; throws when
+    /// systemd does not make the group.
+    package func make(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
+        try startSlices(group, resources)
+        var problems: [FileError] = []
+        for hierarchy in layout.hierarchies {
+            do throws(FileError) { try makeOne(group, in: hierarchy, &problems) } catch { problems.append(error) }
+        }
+        return problems + write(layout.limits(group, resources))
+    }
+
+    /// systemd makes no controller's directory that it does not know: those are made like any other group's.
+    private func startSlices(_ group: String, _ resources: ContainerResources) throws {
+        guard Self.unit(group) != nil else { return }
+        var (parent, path) = ("-.slice", "")
+        for name in group.split(separator: "/").map(String.init) {
+            path += "/" + name
+            let limits = path == group ? SliceProperties.limits(resources, isVersion2: isVersion2) : []
+            if path == group || !exists(path) {
+                try units.start(name, SliceProperties.new(in: parent) + limits, changes: limits)
+            }
+            parent = name
+        }
+    }
+
+    /// The unit of systemd that has the group; nil for a group that the kubelet makes itself.
+    private static func unit(_ group: String) -> String? {
+        let name = Files.lastComponent(group)
+        return name.hasSuffix(".slice") ? name : nil
+    }
+
+    package func exists(_ group: String) -> Bool { Files.isDirectory(layout.processes(group)) }
+
+    private func makeOne(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError) {
+        var path = hierarchy
+        for part in group.split(separator: "/") {
+            // A refusal is only noted here: without the controller, writing a limit fails later, too.
+            problems += write(try layout.preparation(path))
+            path += "/" + part
+            try Files.makeDirectory(path)
+        }
+        problems += write(try layout.preparation(path))
+    }
+
+    /// Changes the limits of a group that exists. Returns what the kernel refused.
+    package func limit(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
+        if let unit = Self.unit(group) {
+            try units.set(unit, SliceProperties.limits(resources, isVersion2: isVersion2))
+        }
+        return write(layout.limits(group, resources))
+    }
+
+    private func write(_ values: [(path: String, value: String)]) -> [FileError] {
+        var problems: [FileError] = []
+        for (path, value) in values {
+            do throws(FileError) { try Files.set(path, value) } catch { problems.append(error) }
+        }
+        return problems
+    }
+
+    /// Removes the group and the groups below it, for a pod whose containers the runtime has removed. A process that is
+    /// still inside lost its container when the runtime was killed: it gets SIGKILL, and the next call removes the
+    /// group. Throws when systemd does not end the group.
+    package func remove(_ group: String) throws -> [FileError] { try remove(group, endsProcesses: true) }
+
+    /// Removes a group in which no process is, here or below; leaves any other one alone.
+    package func removeIfUnused(_ group: String) throws {
+        guard exists(group), try !hasProcesses(layout.processes(group)) else { return }
+        if let problem = try remove(group, endsProcesses: false).first { throw problem }
+    }
+
+    private func remove(_ group: String, endsProcesses: Bool) throws -> [FileError] {
+        if let unit = Self.unit(group), exists(group) {
+            // systemd would ask each process and wait.
+            if endsProcesses { try killTree(layout.processes(group)) }
+            try units.stop(unit)
+        }
+        var problems: [FileError] = []
+        for hierarchy in layout.hierarchies {
+            do throws(FileError) { try removeTree(hierarchy + group, endsProcesses) } catch { problems.append(error) }
+        }
+        return problems
+    }
+
+    private func removeTree(_ path: String, _ endsProcesses: Bool) throws(FileError) {
+        guard Files.isRealDirectory(path) else { return }
+        for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
+            try removeTree(path + "/" + name, endsProcesses)
+        }
+        guard rmdir(path) != 0, errno != ENOENT else { return }
+        let problem = FileError("rmdir", path)
+        if problem.code == EBUSY && endsProcesses { try killProcesses(path) }
+        throw problem
+    }
+
+    private func killTree(_ path: String) throws(FileError) {
+        try killProcesses(path)
+        for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
+            try killTree(path + "/" + name)
+        }
+    }
+
+    private func hasProcesses(_ path: String) throws(FileError) -> Bool {
+        if try !Files.text(path + "/cgroup.procs").isEmpty { return true }
+        for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
+            if try hasProcesses(path + "/" + name) { return true }
+        }
+        return false
+    }
+
+    /// Processes of other PID namespaces are listed as 0: they are none of this kubelet's.
+    private func killProcesses(_ path: String) throws(FileError) {
+        for line in try Files.text(path + "/cgroup.procs").split(separator: "\n") {
+            if let process = pid_t(line), process > 1 { kill(process, SIGKILL) }
+        }
+    }
+
+    // MARK: reading
+
+    /// The usage of a group and those below it; nil when there is no such group.
+    package func usage(_ group: String) -> GroupUsage? { layout.usage(group) }
+
+    /// The limit of a group's memory in bytes; nil without one.
+    package func memoryLimit(_ group: String) -> Int64? { GroupFile.number(layout.memoryLimitFile(group)) }
+
+    /// The group of one of the pod's containers, to which each runtime gives a name of its own.
+    package func group(of container: String, in pod: String) -> String {
+        let names =
+            Self.unit(pod) == nil
+            ? [container, "crio-\(container)"]
+            : ["cri-containerd", "crio", "docker"].map { "\($0)-\(container).scope" }
+        return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
+    }
+
+    /// A process of the group, or of one right below it, where crun puts them; nil when there is none.
+    package func firstProcess(_ group: String) -> Int? {
+        do throws(FileError) {
+            let path = layout.processes(group)
+            if let process = try Self.firstProcess(in: path) { return process }
+            for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
+                if let process = try Self.firstProcess(in: path + "/" + name) { return process }
+            }
+            return nil
+        } catch { return nil }
+    }
+
+    private static func firstProcess(in path: String) throws(FileError) -> Int? {
+        try Files.text(path + "/cgroup.procs", limit: 4096).split(separator: "\n").first.flatMap { Int($0) }
+    }
+}

@@ -1,0 +1,71 @@
+// The usage of a cgroup, in the same terms for both versions of the kernel's interface, and the reading of its files. A
+// file that is not there gives no figure: controllers differ between machines.
+import System
+
+/// Bytes, nanoseconds and counts since the group was made.
+package struct GroupUsage: Sendable, Equatable {
+    package struct Disk: Sendable, Equatable {
+        /// `major:minor`.
+        package var device: String
+        package var readBytes: Int64 = 0
+        package var writtenBytes: Int64 = 0
+        package var reads: Int64 = 0
+        package var writes: Int64 = 0
+        package init(device: String) { self.device = device }
+    }
+
+    package var cpuNanoseconds: Int64 = 0
+    package var userNanoseconds: Int64 = 0
+    package var systemNanoseconds: Int64 = 0
+    package var periods: Int64 = 0
+    package var throttledPeriods: Int64 = 0
+    package var throttledNanoseconds: Int64 = 0
+    package var memoryBytes: Int64 = 0
+    package var memoryBytesMost: Int64 = 0
+    package var residentBytes: Int64 = 0
+    package var cacheBytes: Int64 = 0
+    package var mappedBytes: Int64 = 0
+    package var swapBytes: Int64 = 0
+    package var kernelBytes: Int64 = 0
+    package var activeFileBytes: Int64 = 0
+    package var inactiveFileBytes: Int64 = 0
+    package var memoryFailures: Int64 = 0
+    package var outOfMemoryKills: Int64 = 0
+    package var pageFaults: Int64 = 0
+    package var majorPageFaults: Int64 = 0
+    package var processes: Int64 = 0
+    package var disks: [Disk] = []
+    /// nil where the kernel does not measure it.
+    package var cpuPressure: GroupPressure?
+    package var memoryPressure: GroupPressure?
+    package var diskPressure: GroupPressure?
+
+    package init() {}
+
+    /// The working set: memory in use without the inactive part of the page cache, as upstream counts it.
+    package var workingSetBytes: Int64 { max(0, memoryBytes &- inactiveFileBytes) }
+}
+
+enum GroupFile {
+    private static let bytesMax = 64 << 10
+
+    private static func text(_ path: String) -> String? {
+        do throws(FileError) { return try Files.text(path, limit: bytesMax) } catch { return nil }
+    }
+
+    static func pressure(_ path: String) -> GroupPressure? { text(path).flatMap { GroupPressure($0) } }
+
+    static func number(_ path: String) -> Int64? { text(path).flatMap { Int64($0.prefix { $0 != "\n" }) } }
+
+    /// The words of each line.
+    static func lines(_ path: String) -> [[Substring]] {
+        (text(path) ?? "").split(separator: "\n").map { $0.split(separator: " ") }
+    }
+
+    /// Lines `name value`.
+    static func table(_ path: String) -> [String: Int64] {
+        var table: [String: Int64] = [:]
+        for line in lines(path) where line.count == 2 { table[String(line[0])] = Int64(line[1]) }
+        return table
+    }
+}

@@ -1,0 +1,63 @@
+// The places of the pods' control groups as the runtime wants them now. It is asked at the start and again from time to
+// time, since its configuration may change while the worker runs.
+import CRI
+import Pods
+import Synchronization
+import System
+
+package final class RuntimeGroups: Sendable {
+    private let runtime: any ContainerRuntime
+    private let root: String
+    /// nil: the kubelet makes no groups, and the runtime is not asked.
+    private let finding: Mutex<DriverFinding?>
+
+    package init(root: String = "/", _ finding: DriverFinding?, runtime: any ContainerRuntime) {
+        (self.root, self.runtime) = (root, runtime)
+        self.finding = Mutex(finding)
+    }
+
+    /// nil while the driver is unknown.
+    package var known: PodGroups? {
+        finding.withLock { finding in
+            guard let finding else { return PodGroups(root: root, driver: .cgroupfs) }
+            return finding.driver.map { PodGroups(root: root, driver: $0) }
+        }
+    }
+
+    /// Why no pod can start.
+    package var problem: String? { finding.withLock { $0?.problem(now: Clock.steady()) } }
+
+    /// The places for a new pod. Throws while the driver is unknown.
+    package func current() async throws -> PodGroups {
+        if let known { return known }
+        try await look()
+        guard let known else { throw ConfigurationError("the container runtime: \(problem ?? "no cgroup driver")") }
+        return known
+    }
+
+    /// The places of a pod that has a sandbox already.
+    package func places(of sandbox: Sandbox) -> PodGroups {
+        PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
+    }
+
+    /// Asks the runtime, unless it answered lately.
+    package func look() async throws(RuntimeError) {
+        guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
+        let answer = try await runtime.groupDriver()
+        change { $0.answered(answer, now: Clock.steady()) }
+    }
+
+    package func wasAway() { change { $0.wasAway() } }
+    package func accepted() { change { $0.accepted() } }
+    package func refused(_ message: String, group: String) {
+        change { $0.refused(message, group: group, now: Clock.steady()) }
+    }
+
+    private func change(_ body: (inout DriverFinding) -> Void) {
+        finding.withLock { finding in
+            guard var changed = finding else { return }
+            body(&changed)
+            finding = changed
+        }
+    }
+}

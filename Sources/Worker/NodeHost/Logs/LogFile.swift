@@ -1,0 +1,74 @@
+// Opens the log of a container and reads its end backwards, in blocks, so that `--tail` does not read gigabytes.
+// Blocking. Used by the log server and for termination messages. It must never hold more of the file than it was asked
+// for. Pods may write to the folder of all logs (`hostPath: /var/log`): what they put in a log's place is not read.
+import Glibc
+import System
+
+package enum LogFile {
+    private static let blockBytes = 16384
+
+    /// The folder with the logs of a container. It and the pod's folder above it are no links.
+    package static func folder(of path: String) throws(FileError) -> TenantDirectory {
+        let own = Files.parent(of: path)
+        let all = Files.parent(of: Files.parent(of: own))
+        return try TenantDirectory(all.isEmpty ? "/" : all).directory(
+            String(own.dropFirst(all.count)), links: .refused)
+    }
+
+    /// Only a regular file is opened. Docker's logs are links to its own files, which have the container's id.
+    package static func open(_ path: String, of container: String) throws(FileError) -> OpenFile {
+        let (folder, name) = (try folder(of: path), Files.lastComponent(path))
+        guard let target = folder.readLink(name) else { return try folder.open(name, links: .refused).reading() }
+        guard !container.isEmpty, target.hasPrefix("/"), target.hasSuffix("/\(container)/\(container)-json.log") else {
+            throw FileError("open", path, ELOOP)
+        }
+        return try TenantDirectory(Files.parent(of: target)).open("\(container)-json.log", links: .refused).reading()
+    }
+
+    /// The offset at which the last `count` lines begin.
+    package static func offset(ofLast count: Int, _ file: OpenFile, size: Int64) throws(FileError) -> Int64 {
+        guard count > 0 else { return size }
+        var found = 0
+        let newline = try lastNewline(file, size) { position in
+            if position != size - 1 { found += 1 }
+            return found == count
+        }
+        return newline.map { $0 + 1 } ?? 0
+    }
+
+    /// Where the last line that is whole ends: a size that was asked for during a write may lie within a line.
+    package static func endOfLines(_ file: OpenFile, size: Int64) throws(FileError) -> Int64 {
+        try lastNewline(file, size) { _ in true }.map { $0 + 1 } ?? 0
+    }
+
+    /// The last newline below `size` that is wanted, searched backwards.
+    private static func lastNewline(
+        _ file: OpenFile, _ size: Int64, where isWanted: (Int64) -> Bool
+    ) throws(FileError) -> Int64? {
+        var block = [UInt8](repeating: 0, count: blockBytes)
+        var end = size
+        while end > 0 {
+            let start = max(0, end - Int64(blockBytes))
+            let read = pread(file.descriptor, &block, Int(end - start), off_t(start))
+            guard read >= 0 else { throw FileError("read", file.path) }
+            for i in (0..<read).reversed() where block[i] == UInt8(ascii: "\n") {
+                if isWanted(start + Int64(i)) { return start + Int64(i) }
+            }
+            end = start
+        }
+        return nil
+    }
+
+    /// The last lines without their newlines, at most `bytesMax` bytes of the file.
+    package static func lastLines(
+        _ file: OpenFile, size: Int64, count: Int, bytesMax: Int
+    ) throws(FileError)
+        -> [ArraySlice<UInt8>]
+    {
+        let offset = max(try offset(ofLast: count, file, size: size), size - Int64(bytesMax))
+        var bytes = [UInt8](repeating: 0, count: max(0, Int(min(size - offset, Int64(bytesMax)))))
+        let read = pread(file.descriptor, &bytes, bytes.count, off_t(offset))
+        guard read >= 0 else { throw FileError("read", file.path) }
+        return bytes[..<read].split(separator: UInt8(ascii: "\n"))
+    }
+}

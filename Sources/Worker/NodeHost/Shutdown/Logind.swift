@@ -1,0 +1,96 @@
+// systemd's login manager, which shuts the machine down: it waits for programs that hold an inhibitor, for as long as
+// its settings allow, and tells everybody when a shutdown begins. Calls wait; make them on threads that may.
+import Glibc
+import System
+
+/// Holds back a shutdown until it is released or this process ends.
+package final class ShutdownDelay: Sendable {
+    private let file: Int32
+    init(file: Int32) { self.file = file }
+    deinit { close(file) }
+}
+
+package struct Logind: Sendable {
+    private static let service = "org.freedesktop.login1"
+    private static let path = "/org/freedesktop/login1"
+    private static let interface = "org.freedesktop.login1.Manager"
+    private static let lookMilliseconds: Int32 = 500
+    /// How often and how long to wait until new settings are in place.
+    private static let (rereads, rereadMicroseconds) = (30, UInt32(100_000))
+
+    /// The socket of the system's message bus.
+    package var bus: String
+    /// Where its settings may be extended.
+    package var settings: String
+
+    package init(
+        bus: String = "/run/dbus/system_bus_socket", settings: String = "/etc/systemd/logind.conf.d"
+    ) {
+        (self.bus, self.settings) = (bus, settings)
+    }
+
+    private func longestDelay(_ connection: BusConnection) throws -> UInt64 {
+        let answer = try connection.call(
+            Self.service, Self.path, "org.freedesktop.DBus.Properties", "Get",
+            [.string(Self.interface), .string("InhibitDelayMaxUSec")])
+        guard case .variant(.long(let microseconds))? = answer.first else {
+            throw BusError("InhibitDelayMaxUSec is no number")
+        }
+        return microseconds
+    }
+
+    /// Sees to it that a shutdown may be held back for that long; extends the settings where they allow less.
+    package func allowDelay(seconds: Int64) throws {
+        let connection = try BusConnection(bus)
+        let wanted = UInt64(max(0, seconds)) * 1_000_000
+        guard try longestDelay(connection) < wanted else { return }
+        try Files.makeDirectory(settings)
+        try Files.write(
+            "# Written by the Tern worker for --shutdown-grace-period.\n[Login]\nInhibitDelayMaxSec=\(seconds)\n",
+            to: settings + "/99-kubelet.conf")
+        _ = try connection.call(
+            "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", "KillUnit",
+            [.string("systemd-logind.service"), .string("all"), .int(SIGHUP)])
+        for _ in 0..<Self.rereads {
+            if try longestDelay(connection) >= wanted { return }
+            usleep(Self.rereadMicroseconds)
+        }
+        throw BusError("systemd-logind does not allow a delay of \(seconds) seconds")
+    }
+
+    package func delayShutdown() throws -> ShutdownDelay {
+        let connection = try BusConnection(bus)
+        _ = try connection.call(
+            Self.service, Self.path, Self.interface, "Inhibit",
+            [
+                .string("shutdown"), .string("kubelet"), .string("Kubelet needs time to handle node shutdown"),
+                .string("delay")
+            ])
+        guard let file = connection.takeFile() else { throw BusError("Inhibit: no file came with the answer") }
+        return ShutdownDelay(file: file)
+    }
+
+    /// Every user of the machine may send such a signal: only the login manager's counts.
+    private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
+        let owner = try connection.callBus("GetNameOwner", .string(Self.service))
+        return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text
+    }
+
+    package enum News: Sendable { case watching, shutdown, cancellation }
+
+    /// Tells that it watches, then when a shutdown begins and when it is called off. Returns once `isOver` says so.
+    package func watch(isOver: () -> Bool, _ tell: (News) -> Void) throws {
+        let connection = try BusConnection(bus)
+        _ = try connection.callBus(
+            "AddMatch",
+            .string("type='signal',interface='\(Self.interface)',member='PrepareForShutdown',path='\(Self.path)'"))
+        tell(.watching)
+        while !isOver() {
+            guard let signal = try connection.signal(milliseconds: Self.lookMilliseconds),
+                signal.fields[.member] == .string("PrepareForShutdown"),
+                case .bool(let begins)? = try signal.arguments().first, try isOwn(signal, connection)
+            else { continue }
+            tell(begins ? .shutdown : .cancellation)
+        }
+    }
+}

@@ -1,0 +1,143 @@
+// The machine's processors, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of
+// the module works on these values. Reading must never fail a start: what is unreadable stays unknown.
+import API
+import Glibc
+import Pods
+import System
+
+package struct MachineFacts: Sendable, Equatable {
+    package var milliCPU: Int64 = 1000
+    /// Of them, those that pods cannot request.
+    package var reservedMilliCPU: Int64 = 0
+    package var memoryBytes: Int64 = 0
+    /// Of them, those that pods cannot request: upstream's hard eviction threshold, or more.
+    package var reservedMemoryBytes: Int64 = 100 << 20
+    /// Bytes that are set aside in huge pages, by resource, and those of them that pods cannot request.
+    package var hugePages: [String: Int64] = [:]
+    package var reservedHugePages: [String: Int64] = [:]
+    package var swapBytes: Int64 = 0
+    /// Process ids that the kernel gives.
+    package var processesMax: Int64 = 32768
+    package var diskBytes: Int64 = 0
+    /// Of them, those that pods cannot request.
+    package var reservedStorageBytes: Int64 = 0
+    /// Amounts that an operator keeps from all pods together.
+    package var reserved = ReservedAmounts()
+    package var machineID = ""
+    package var systemUUID = ""
+    package var bootID = ""
+    package var kernelVersion = ""
+    package var osImage = "Linux"
+    package var architecture = "amd64"
+    package var hasAppArmor = false
+    /// The folder `thermal_throttle` of each processor that has one.
+    package var throttlingPaths: [String] = []
+
+    package init() {}
+
+    /// Reads the machine; what cannot be read keeps its default.
+    private static let throttlingPathsMax = 32
+
+    package static func read(rootDirectory: String) -> MachineFacts {
+        var facts = MachineFacts()
+        facts.milliCPU = max(1, Int64(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) * 1000
+        facts.memoryBytes = memoryBytes()
+        facts.swapBytes = memory("SwapTotal:") ?? 0
+        facts.processesMax = Int64(line("/proc/sys/kernel/pid_max")) ?? facts.processesMax
+        facts.diskBytes = Disk.read(rootDirectory)?.totalBytes ?? 0
+        facts.machineID = line("/etc/machine-id")
+        facts.systemUUID = line("/sys/class/dmi/id/product_uuid").nonEmpty ?? facts.machineID
+        facts.bootID = line("/proc/sys/kernel/random/boot_id")
+        facts.kernelVersion = line("/proc/sys/kernel/osrelease")
+        facts.osImage = osName() ?? "Linux"
+        facts.hasAppArmor = line("/sys/module/apparmor/parameters/enabled") == "Y"
+        let throttlingPaths = (CPUSet(line("/sys/devices/system/cpu/possible"))?.numbers.sorted() ?? [])
+            .map { "/sys/devices/system/cpu/cpu\($0)/thermal_throttle" }.filter(Files.exists)
+        // runc mounts a file system for each in every container, which takes long on large machines.
+        facts.throttlingPaths = throttlingPaths.count > throttlingPathsMax ? [] : throttlingPaths
+        #if arch(arm64)
+            facts.architecture = "arm64"
+        #endif
+        return facts
+    }
+
+    /// Takes in the huge pages and what is reserved on each NUMA node.
+    package mutating func set(_ machine: MachineMemory, reserved: [Int: [String: Int64]]?) {
+        hugePages = machine.hugePages
+        for (name, bytes) in (reserved ?? [:]).values.joined() {
+            if HugePages.isResource(name) { reservedHugePages[name, default: 0] += bytes }
+        }
+        let memory = (reserved ?? [:]).values.reduce(Int64(0)) { $0 + ($1["memory"] ?? 0) }
+        reservedMemoryBytes = max(reservedMemoryBytes, memory)
+    }
+
+    package static func line(_ path: String) -> String {
+        do throws(FileError) { return String(try Files.text(path, limit: 4096).prefix { $0 != "\n" }) } catch {
+            return ""
+        }
+    }
+
+    private static func memoryBytes() -> Int64 { memory("MemTotal:") ?? 0 }
+
+    /// A figure of /proc/meminfo in bytes.
+    package static func memory(_ name: String) -> Int64? {
+        do throws(FileError) {
+            let text = try Files.text("/proc/meminfo", limit: 65536)
+            for line in text.split(separator: "\n") where line.hasPrefix(name) {
+                return line.split(separator: " ").dropFirst().first.flatMap { Int64($0) }.map { $0 * 1024 }
+            }
+            return nil
+        } catch { return nil }
+    }
+
+    private static func osName() -> String? {
+        for path in ["/etc/os-release", "/usr/lib/os-release"] where Files.exists(path) {
+            do throws(FileError) {
+                let lines = try Files.text(path, limit: 65536).split(separator: "\n")
+                let name = lines.first { $0.hasPrefix("PRETTY_NAME=") }
+                if let name { return String(name.dropFirst("PRETTY_NAME=".count).filter { $0 != "\"" }) }
+            } catch { continue }
+        }
+        return nil
+    }
+}
+
+/// Room on a file system.
+package struct Disk: Sendable, Equatable {
+    package var totalBytes: Int64
+    package var freeBytes: Int64
+    package init(totalBytes: Int64, freeBytes: Int64) {
+        self.totalBytes = totalBytes
+        self.freeBytes = freeBytes
+    }
+
+    package var usedPercent: Int { totalBytes > 0 ? Int(Double(totalBytes - freeBytes) * 100 / Double(totalBytes)) : 0 }
+
+    package static func read(_ path: String) -> Disk? { FileSystemRoom.read(path)?.disk }
+}
+
+/// Room on a file system in bytes and in files.
+package struct FileSystemRoom {
+    package private(set) var disk: Disk
+    /// Unlike the free ones, these do not count what only root may fill.
+    package var usedBytes: Int64
+    package private(set) var inodes: Int64
+    package var freeInodes: Int64
+
+    package static func read(_ path: String) -> FileSystemRoom? {
+        var found = statvfs()
+        guard statvfs(path, &found) == 0 else { return nil }
+        return FileSystemRoom(found)
+    }
+
+    /// Servers and programs behind a volume name any numbers, also the largest ones for "no limit".
+    package init(_ found: statvfs) {
+        func bytes(_ blocks: UInt) -> Int64 {
+            let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)
+            return isOver ? .max : Int64(clamping: bytes)
+        }
+        disk = Disk(totalBytes: bytes(found.f_blocks), freeBytes: bytes(found.f_bavail))
+        usedBytes = bytes(found.f_blocks - min(found.f_bfree, found.f_blocks))
+        (inodes, freeInodes) = (Int64(clamping: found.f_files), Int64(clamping: found.f_favail))
+    }
+}

@@ -1,0 +1,160 @@
+// The drivers of ResourceClaims on this node. `DriverRegistry` finds their sockets. The devices of a driver that stays
+// away are taken out of the API, since no pod could use them.
+import API
+import CRI
+import Logging
+import NIOCore
+import NetGRPC
+import Pods
+import Protobuf
+import Synchronization
+import System
+
+package final class ClaimDrivers: Sendable {
+    /// As long as upstream waits.
+    private static let timeout = TimeAmount.seconds(45)
+    private static let goneAfter: Nanoseconds = .seconds(30)
+
+    private struct Driver {
+        var channel: GRPCChannel
+        var package: String
+        /// On which it registered.
+        var socket: String
+    }
+    private struct State {
+        /// Several sockets may register one driver while it is replaced; the last one counts.
+        var drivers: [String: [Driver]] = [:]
+        /// When the devices of a driver go from the API; "": those of all drivers.
+        var wipes: [String: Nanoseconds] = ["": 0]
+    }
+
+    private let nodeName: String
+    private let client: any ObjectClient
+    private let group: any EventLoopGroup
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    package init(nodeName: String, client: any ObjectClient, group: any EventLoopGroup, logger: Logger) {
+        self.nodeName = nodeName
+        self.client = client
+        self.group = group
+        self.logger = logger
+    }
+
+    func register(_ info: PluginInfo, socket: String) throws(VolumeError) {
+        guard DriverFolders.isName(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
+        guard let package = info.versions.lazy.compactMap({ ClaimAPI.services[$0] }).first else {
+            throw VolumeError(
+                "none of services supported by the plugin (\(info.versions)) are supported by the kubelet "
+                    + "(\(ClaimAPI.services.keys.sorted()))")
+        }
+        let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
+        state.withLock { state in
+            state.drivers[info.name, default: []].append(Driver(channel: channel, package: package, socket: socket))
+            state.wipes[info.name] = nil
+        }
+    }
+
+    /// A socket is gone, and with it perhaps a driver.
+    func leave(_ socket: String) {
+        let now = Clock.steady()
+        let left = state.withLock { state -> [(String, Driver)] in
+            var left: [(String, Driver)] = []
+            for (name, drivers) in state.drivers {
+                let rest = drivers.filter { $0.socket != socket }
+                guard rest.count < drivers.count else { continue }
+                left += drivers.filter { $0.socket == socket }.map { (name, $0) }
+                state.drivers[name] = rest.isEmpty ? nil : rest
+                if rest.isEmpty { state.wipes[name] = now &+ Self.goneAfter }
+            }
+            return left
+        }
+        for (name, driver) in left {
+            logger.notice("a driver of claims left", metadata: ["driver": "\(name)"])
+            Task { await driver.channel.close() }
+        }
+    }
+
+    func closeAll() async {
+        let all = state.withLock { state in
+            defer { state.drivers = [:] }
+            return state.drivers.values.flatMap(\.self)
+        }
+        for driver in all { await driver.channel.close() }
+    }
+
+    /// Takes the devices of absent drivers out of the API. A kubelet that starts does it for all: it does not know yet
+    /// which drivers come back.
+    func wipe() async {
+        let now = Clock.steady()
+        for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {
+            let driver = name.isEmpty ? "" : ",spec.driver=\(name)"
+            do throws(StatusError) {
+                try await client.deleteCollection(
+                    .resourceSlices, namespace: nil, ListOptions(fieldSelector: "spec.nodeName=\(nodeName)\(driver)"),
+                    DeleteOptions())
+                state.withLock { if $0.wipes[name].map({ $0 <= now }) == true { $0.wipes[name] = nil } }
+            } catch {
+                logger.debug("devices of absent drivers stay in the API", metadata: ["error": "\(error)"])
+                state.withLock { if $0.wipes[name] != nil { $0.wipes[name] = now &+ .seconds(2) } }
+            }
+        }
+    }
+
+    // MARK: calls
+
+    package func check(_ driver: String) throws(VolumeError) { _ = try find(driver) }
+
+    private func find(_ name: String) throws(VolumeError) -> Driver {
+        guard let driver = state.withLock({ $0.drivers[name]?.last }) else {
+            throw VolumeError("DRA driver \(name) is not registered")
+        }
+        return driver
+    }
+
+    private func call(_ method: String, _ name: String, _ claim: ClaimRecord) async throws(VolumeError) -> [UInt8] {
+        let driver = try find(name)
+        var request = ProtobufWriter()
+        request.message(1) {
+            $0.string(1, claim.namespace)
+            $0.string(2, claim.uid)
+            $0.string(3, claim.name)
+        }
+        do throws(GRPCStatus) {
+            return try await driver.channel.unary(
+                ClaimAPI.path(driver.package, method), request.bytes, timeout: Self.timeout)
+        } catch {
+            let problem = RuntimeError(code: error.code.rawValue, message: error.message)
+            throw VolumeError("\(method): \(problem.rpcDescription)")
+        }
+    }
+
+    package func prepare(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) -> [PreparedDevice] {
+        let bytes = try await call("NodePrepareResources", driver, claim)
+        let answers: ClaimAnswers
+        do { answers = try ClaimAnswers(proto: bytes) } catch {
+            throw VolumeError("the answer of driver \(driver): \(error.message)")
+        }
+        guard let answer = answers.claims[claim.uid] else {
+            throw VolumeError("NodePrepareResources skipped 1 ResourceClaims")
+        }
+        if !answer.error.isEmpty {
+            throw VolumeError("NodePrepareResources failed for ResourceClaim \(claim.name): \(answer.error)")
+        }
+        return answer.devices
+    }
+
+    package func release(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) {
+        let bytes = try await call("NodeUnprepareResources", driver, claim)
+        let answers: ReleaseAnswers
+        do { answers = try ReleaseAnswers(proto: bytes) } catch {
+            throw VolumeError("the answer of driver \(driver): \(error.message)")
+        }
+        guard let answer = answers.claims[claim.uid] else {
+            throw VolumeError("NodeUnprepareResources skipped 1 ResourceClaims")
+        }
+        if !answer.error.isEmpty {
+            throw VolumeError("NodeUnprepareResources failed for ResourceClaim \(claim.name): \(answer.error)")
+        }
+    }
+}

@@ -1,0 +1,90 @@
+// Messages between the kubelet and the drivers of ResourceClaims. Names of calls and field numbers are those of the
+// kubelet's service `DRAPlugin`.
+import API
+import CRI
+import Protobuf
+
+enum ClaimAPI {
+    /// The type of plugins that are such drivers.
+    static let pluginType = "DRAPlugin"
+    /// Services that a driver can name, by the package of their calls; both have the same messages.
+    static let services = ["v1.DRAPlugin": "v1", "v1beta1.DRAPlugin": "v1beta1"]
+
+    static func path(_ package: String, _ method: String) -> String {
+        "/k8s.io.kubelet.pkg.apis.dra.\(package).DRAPlugin/\(method)"
+    }
+}
+
+/// A driver's answer about one device of a claim.
+package struct PreparedDevice: Sendable, Equatable, ProtobufMessage {
+    /// The claim's requests that got it; empty: all.
+    package var requests: [String] = []
+    /// The names by which the runtime knows its parts (CDI).
+    package var names: [String] = []
+
+    package init() {}
+
+    init(requests: [String], names: [String]) { (self.requests, self.names) = (requests, names) }
+
+    package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+        switch reader.field {
+        case 1: requests.append(try reader.string())
+        case 4: names.append(try reader.string())
+        default: break
+        }
+    }
+}
+
+/// The answer to `NodePrepareResources`, by the claim's uid.
+struct ClaimAnswers: ProtobufMessage {
+    struct One: ProtobufMessage {
+        var devices: [PreparedDevice] = []
+        var error = ""
+
+        mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+            switch reader.field {
+            case 1: devices.append(try PreparedDevice(proto: reader.slice()))
+            case 2: error = try reader.string()
+            default: break
+            }
+        }
+    }
+    var claims: [String: One] = [:]
+
+    mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+        guard reader.field == 1 else { return }
+        let entry = try ClaimEntry<One>(proto: reader.slice())
+        claims[entry.key] = entry.value
+    }
+}
+
+/// The answer to `NodeUnprepareResources`, by the claim's uid.
+struct ReleaseAnswers: ProtobufMessage {
+    struct One: ProtobufMessage {
+        var error = ""
+        mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+            if reader.field == 1 { error = try reader.string() }
+        }
+    }
+    var claims: [String: One] = [:]
+
+    mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+        guard reader.field == 1 else { return }
+        let entry = try ClaimEntry<One>(proto: reader.slice())
+        claims[entry.key] = entry.value
+    }
+}
+
+/// One entry of a map from texts to messages.
+private struct ClaimEntry<Value: ProtobufMessage>: ProtobufMessage {
+    var key = ""
+    var value = Value()
+
+    mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
+        switch reader.field {
+        case 1: key = try reader.string()
+        case 2: value = try Value(proto: reader.slice())
+        default: break
+        }
+    }
+}

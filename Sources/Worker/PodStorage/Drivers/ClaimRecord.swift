@@ -1,0 +1,96 @@
+// The notes about claims whose devices are prepared on this node, one small file each. A note is on disk before a
+// driver is first called for the claim, and goes after the driver has released it: a kubelet that starts again finds
+// everything that an earlier one began.
+import API
+import Glibc
+import System
+
+package struct ClaimRecord: Sendable, Equatable {
+    private static let bytesMax = 1 << 20
+
+    package var uid: String
+    package var namespace: String
+    package var name: String
+    /// Uids of the pods that use it here.
+    package var pods: Set<String> = []
+    package var drivers: [String]
+    /// The devices that the scheduler chose, as `driver/pool/device`; empty in notes of earlier kubelets.
+    var places: Set<String> = []
+    /// By driver; a driver that is missing has not prepared the claim yet.
+    package var devices: [String: [PreparedDevice]] = [:]
+
+    package var isPrepared: Bool { drivers.allSatisfy { devices[$0] != nil } }
+
+    /// From a ResourceClaim with its devices.
+    package init(_ claim: JSON) {
+        (uid, namespace, name) = (claim.uid, claim.namespace, claim.name)
+        let results = claim["status", "allocation", "devices", "results"]?.elements ?? []
+        drivers = Set(results.compactMap { $0["driver"]?.string }).sorted()
+        places = Set(
+            results.map { result in
+                ["driver", "pool", "device"].map { result[$0]?.string ?? "" }.joined(separator: "/")
+            })
+    }
+
+    /// Whether both have a device in common, or may have.
+    package func overlaps(_ other: ClaimRecord) -> Bool {
+        if places.isEmpty || other.places.isEmpty { return !Set(drivers).isDisjoint(with: other.drivers) }
+        return !places.isDisjoint(with: other.places)
+    }
+
+    private init?(note: JSON) {
+        guard let uid = note["uid"]?.string?.nonEmpty, let name = note["name"]?.string?.nonEmpty else { return nil }
+        (self.uid, self.name) = (uid, name)
+        namespace = note["namespace"]?.string ?? ""
+        pods = Set((note["pods"]?.elements ?? []).compactMap(\.string))
+        drivers = (note["drivers"]?.elements ?? []).compactMap(\.string)
+        places = Set((note["places"]?.elements ?? []).compactMap(\.string))
+        for member in note["devices"]?.object?.members ?? [] {
+            devices[member.key] = member.value.elements.map { device in
+                PreparedDevice(
+                    requests: (device["requests"]?.elements ?? []).compactMap(\.string),
+                    names: (device["names"]?.elements ?? []).compactMap(\.string))
+            }
+        }
+    }
+
+    private var note: JSON {
+        let prepared = devices.sorted { $0.key < $1.key }.map { driver, devices in
+            JSONObject.Member(
+                key: driver,
+                value: .array(
+                    devices.map {
+                        ["requests": .array($0.requests.map(JSON.string)), "names": .array($0.names.map(JSON.string))]
+                    }))
+        }
+        return [
+            "uid": .string(uid), "namespace": .string(namespace), "name": .string(name),
+            "pods": .array(pods.sorted().map(JSON.string)), "drivers": .array(drivers.map(JSON.string)),
+            "places": .array(places.sorted().map(JSON.string)),
+            "devices": .object(JSONObject(uniqueMembers: prepared))
+        ]
+    }
+
+    package func write(to directory: String) throws(FileError) {
+        let (path, bytes) = ("\(directory)/\(uid).json", note.serialized())
+        // A driver may name more than a later kubelet would read.
+        guard bytes.count < Self.bytesMax else { throw FileError("write", path, EFBIG) }
+        try Files.makeDirectory(directory, mode: 0o750, isDurable: true)
+        try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
+    }
+
+    package func remove(from directory: String) throws(FileError) { try Files.remove("\(directory)/\(uid).json") }
+
+    /// The paths of all notes.
+    package static func notes(in directory: String) throws(FileError) -> [String] {
+        guard Files.isDirectory(directory) else { return [] }
+        return try Files.list(directory).filter { $0.hasSuffix(".json") }.map { "\(directory)/\($0)" }
+    }
+
+    package init(note path: String) throws {
+        guard let record = ClaimRecord(note: try JSON.parse(try Files.read(path, limit: Self.bytesMax))) else {
+            throw VolumeError("\(path) names no claim")
+        }
+        self = record
+    }
+}

@@ -1,0 +1,318 @@
+// The CSI drivers of this node. A driver, or the helper beside it, makes a socket below `plugins_registry`; the kubelet
+// finds it, asks what it is, and tells the API and then the driver. When the socket goes, the driver has left. A driver
+// is never asked for volumes before it has said who it is. Drivers of claims and device plugins are found here too,
+// and handed on.
+import API
+import CRI
+import Glibc
+import Logging
+import NIOCore
+import NetGRPC
+import NodeHost
+import Pods
+import Protobuf
+import Synchronization
+import System
+
+package final class DriverRegistry: Sendable {
+    private static let lookEvery = Duration.seconds(1)
+    /// The API may have lost what it was told: the Node was deleted, or somebody changed its labels.
+    private static let announceEvery: Nanoseconds = .seconds(300)
+    private static let pluginsMax = 256
+    /// Sockets may stand in directories of their own.
+    private static let depthMax = 3
+
+    private struct Plugin {
+        var pin: SocketPin
+        /// nil: it is being asked, or has registered.
+        var dueAt: Nanoseconds?
+        var failures: Int64 = 0
+    }
+    private struct Driver {
+        var client: DriverClient
+        var identity: DriverIdentity
+        /// On which it registered.
+        var socket: String
+    }
+    private struct State {
+        var plugins: [String: Plugin] = [:]
+        var drivers: [String: Driver] = [:]
+        /// Drivers that left, as long as the API does not know.
+        var left: Set<String> = []
+        var announceAt: Nanoseconds = 0
+    }
+
+    private let root: String
+    private let nodeName: String
+    private let client: any ObjectClient
+    private let claims: ClaimDrivers
+    private let devices: DevicePlugins
+    private let group: any EventLoopGroup
+    private let logger: Logger
+    private let state = Mutex(State())
+    private let turns = Turns()
+
+    package init(
+        _ configuration: KubeletConfiguration, client: any ObjectClient, claims: ClaimDrivers, devices: DevicePlugins,
+        group: any EventLoopGroup, logger: Logger
+    ) {
+        root = configuration.rootDirectory
+        nodeName = configuration.nodeName
+        self.client = client
+        self.claims = claims
+        self.devices = devices
+        self.group = group
+        self.logger = logger
+    }
+
+    /// The driver's client; an error while no driver of this name is there.
+    func driver(_ name: String) throws(VolumeError) -> DriverClient {
+        guard let driver = state.withLock({ $0.drivers[name] }) else {
+            throw VolumeError("driver name \(name) not found in the list of registered CSI drivers")
+        }
+        return driver.client
+    }
+
+    /// Names of the drivers that can be used.
+    package var names: [String] { state.withLock { $0.drivers.keys.sorted() } }
+
+    func policy(of driver: String) async throws(StatusError) -> DriverPolicy {
+        do throws(StatusError) {
+            return DriverPolicy(try await client.get(AttachedVolume.drivers, namespace: nil, name: driver))
+        } catch  where error.isNotFound { return DriverPolicy(nil) }
+    }
+
+    /// Runs until the task is cancelled.
+    package func run() async {
+        do throws(FileError) {
+            // Manifests of drivers mount these directories and expect them.
+            for path in ["/plugins", "/pods", "/plugins_registry"] { try Files.makeDirectory(root + path, mode: 0o750) }
+        } catch {
+            return logger.error("no CSI drivers can register", metadata: ["error": "\(error)"])
+        }
+        while !Task.isCancelled {
+            look()
+            await announceAll()
+            await claims.wipe()
+            do { try await Task.sleep(for: Self.lookEvery) } catch { break }
+        }
+        let drivers = state.withLock { state in
+            defer { state = State() }
+            return Array(state.drivers.values)
+        }
+        for driver in drivers { await driver.client.close() }
+        await claims.closeAll()
+    }
+
+    // MARK: sockets
+
+    private func look() {
+        var found: [String: SocketPin] = [:]
+        findSockets(root + "/plugins_registry", depth: 1, &found)
+        let now = Clock.steady()
+        let (due, closed, gone) = state.withLock { state -> ([String: SocketPin], [Driver], [String]) in
+            let gone = state.plugins.filter { found[$0.key]?.inode != $0.value.pin.inode }.keys
+            let closed = gone.flatMap { path in state.drivers.values.filter { $0.socket == path } }
+            for path in gone { state.plugins[path] = nil }
+            for driver in closed {
+                state.drivers[driver.identity.name] = nil
+                state.left.insert(driver.identity.name)
+                state.announceAt = 0
+            }
+            var due: [String: SocketPin] = [:]
+            for (path, pin) in found.sorted(by: { $0.key < $1.key }) {
+                var plugin = state.plugins[path] ?? Plugin(pin: pin, dueAt: now)
+                guard let dueAt = plugin.dueAt, dueAt <= now else { continue }
+                guard state.plugins[path] != nil || state.plugins.count < Self.pluginsMax else { continue }
+                plugin.dueAt = nil
+                state.plugins[path] = plugin
+                due[path] = plugin.pin
+            }
+            return (due, closed, Array(gone))
+        }
+        for socket in gone { claims.leave(socket) }
+        for driver in closed {
+            logger.notice("a CSI driver left", metadata: ["driver": "\(driver.identity.name)"])
+            Task { await driver.client.close() }
+        }
+        for (path, pin) in due { Task { await self.register(path, pin) } }
+    }
+
+    private func findSockets(_ directory: String, depth: Int, _ found: inout [String: SocketPin]) {
+        for name in Files.names(in: directory) where !name.hasPrefix(".") {
+            let path = directory + "/" + name
+            if let pin = SocketPin(path) {
+                found[path] = pin
+            } else if depth < Self.depthMax, Files.isRealDirectory(path) {
+                findSockets(path, depth: depth + 1, &found)
+            }
+        }
+    }
+
+    // MARK: registration
+
+    private func register(_ path: String, _ pin: SocketPin) async {
+        let registrar = GRPCChannel(target: .unix(path: path), group: group)
+        do {
+            let answer = try await registrar.unary(RegistrationAPI.info, [], timeout: .seconds(10))
+            let name = try await takeIn(try PluginInfo(proto: answer), path, pin)
+            await tell(registrar, problem: "")
+            logger.notice("a driver registered", metadata: ["driver": "\(name)"])
+        } catch {
+            let text = (error as? VolumeError)?.message ?? "\(error)"
+            logger.warning("a plugin is not registered", metadata: ["socket": "\(path)", "error": "\(text)"])
+            // When only the API does not answer, the plugin has done nothing wrong.
+            if !(error is StatusError) { await tell(registrar, problem: text) }
+            state.withLock { state in
+                guard var plugin = state.plugins[path], plugin.pin === pin else { return }
+                plugin.failures = min(plugin.failures + 1, 30)
+                plugin.dueAt = Clock.steady() &+ .seconds(plugin.failures * 2)
+                state.plugins[path] = plugin
+            }
+        }
+        await registrar.close()
+    }
+
+    private func tell(_ registrar: GRPCChannel, problem: String) async {
+        var message = ProtobufWriter()
+        message.bool(1, problem.isEmpty)
+        message.string(2, problem)
+        do throws(GRPCStatus) {
+            _ = try await registrar.unary(RegistrationAPI.notify, message.bytes, timeout: .seconds(10))
+        } catch {
+            logger.debug("a plugin does not take its answer", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private func takeIn(_ info: PluginInfo, _ path: String, _ pin: SocketPin) async throws -> String {
+        if info.type == ClaimAPI.pluginType {
+            try claims.register(info, socket: path)
+            if state.withLock({ $0.plugins[path]?.pin === pin }) { return info.name }
+            claims.leave(path)
+            throw VolumeError("the socket \(path) is gone")
+        }
+        if info.type == DevicePluginAPI.pluginType {
+            try await devices.register(info, socket: path)
+            return info.name
+        }
+        guard info.type == RegistrationAPI.driver else {
+            throw VolumeError("no handler registered for plugin type: \(info.type) at socket \(path)")
+        }
+        guard DriverFolders.isName(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
+        guard info.versions.contains(where: { $0.hasPrefix("1.") || $0.hasPrefix("v1.") }) else {
+            throw VolumeError("none of the versions \(info.versions) of driver \(info.name) is supported")
+        }
+        var driver = DriverClient(name: info.name, socket: info.endpoint.nonEmpty ?? path, group: group)
+        let identity: DriverIdentity
+        do throws(VolumeError) { identity = try await driver.introduce() } catch {
+            await driver.close()
+            throw error
+        }
+        let new = Driver(client: driver, identity: identity, socket: path)
+        let (isCurrent, old) = state.withLock { state -> (Bool, Driver?) in
+            guard state.plugins[path]?.pin === pin else { return (false, nil) }
+            return (true, state.drivers.updateValue(new, forKey: info.name))
+        }
+        await old?.client.close()
+        guard isCurrent else {
+            await driver.close()
+            throw VolumeError("the socket \(path) is gone")
+        }
+        // Pods can use and leave volumes from now on, also while the API does not answer.
+        try await announce(identity)
+        return info.name
+    }
+}
+
+// The state that the API knows.
+extension DriverRegistry {
+    /// Makes the node's CSINode, and repeats what was said; in vain while the API does not answer.
+    private func announceAll() async {
+        let now = Clock.steady()
+        let (drivers, left) = state.withLock { state in
+            guard state.announceAt <= now else { return ([DriverIdentity]?.none, Set<String>()) }
+            return (state.drivers.values.map(\.identity).sorted { $0.name < $1.name }, state.left)
+        }
+        guard let drivers else { return }
+        do {
+            for name in left.sorted() { try await withdraw(name) }
+            for driver in drivers { try await announce(driver) }
+            if drivers.isEmpty { try await turns.pass("") { _ = try await self.object(of: try await self.node()) } }
+            state.withLock { $0.announceAt = $0.left.isEmpty ? now &+ Self.announceEvery : 0 }
+        } catch {
+            logger.debug("the API does not know the CSI drivers yet", metadata: ["error": "\(error)"])
+            state.withLock { $0.announceAt = now &+ .seconds(2) }
+        }
+    }
+
+    private func node() async throws(StatusError) -> JSON {
+        try await client.get(.nodes, namespace: nil, name: nodeName)
+    }
+
+    private func object(of node: JSON) async throws(StatusError) -> JSON {
+        do throws(StatusError) { return try await client.get(.csiNodes, namespace: nil, name: nodeName) } catch
+            where error.isNotFound
+        {
+            return try await client.create(.csiNodes, namespace: nil, DriverAnnouncement.object(for: node))
+        }
+    }
+
+    private func change(_ resource: GroupVersionResource, _ patch: JSON) async throws(StatusError) -> JSON {
+        try await client.patch(resource, namespace: nil, name: nodeName, subresource: nil, type: .merge, patch)
+    }
+
+    /// Heartbeats change the Node too: a write that meets one is repeated.
+    private func announce(_ driver: DriverIdentity) async throws {
+        try await turns.pass("") {
+            for attempt in 0..<5 {
+                do {
+                    let node = try await self.node()
+                    if let patch = try DriverAnnouncement.patchNode(node, adding: driver) {
+                        _ = try await self.change(.nodes, patch)
+                    }
+                    var object = try await self.object(of: node)
+                    while let patch = DriverAnnouncement.patchObject(object, adding: driver) {
+                        object = try await self.change(.csiNodes, patch)
+                    }
+                    return
+                } catch let error as StatusError where error.isConflict && attempt < 4 {
+                    self.logger.debug("the Node changed meanwhile", metadata: ["error": "\(error)"])
+                }
+            }
+        }
+    }
+
+    private func withdraw(_ name: String) async throws {
+        try await turns.pass("") {
+            guard self.state.withLock({ $0.drivers[name] == nil }) else {
+                self.state.withLock { _ = $0.left.remove(name) }
+                return
+            }
+            let node = try await self.node()
+            if let patch = DriverAnnouncement.patchObject(try await self.object(of: node), removing: name) {
+                _ = try await self.change(.csiNodes, patch)
+            }
+            if let patch = try DriverAnnouncement.patchNode(node, removing: name) {
+                _ = try await self.change(.nodes, patch)
+            }
+            self.state.withLock { _ = $0.left.remove(name) }
+        }
+    }
+}
+
+/// An open descriptor of a socket's file. While it is open no other file gets the same number, so that a socket which
+/// was made anew can be told from the old one.
+private final class SocketPin: Sendable {
+    private let file: OpenFile
+    let inode: UInt64
+
+    /// nil: the path is no socket.
+    init?(_ path: String) {
+        let opened = Glibc.open(path, OpenFile.pathOnly | O_CLOEXEC | O_NOFOLLOW)
+        guard opened >= 0 else { return nil }
+        let file = OpenFile(opened, path)
+        guard let status = file.status, status.isKind(S_IFSOCK) else { return nil }
+        self.file = file
+        inode = status.inode
+    }
+}

@@ -1,0 +1,305 @@
+// Volumes of CSI drivers for the pods of this node: attached, staged once a node, published to each pod, and all of
+// that back. Drivers take every call twice, so whatever an earlier kubelet began is simply done again or undone. A
+// volume is never unstaged while a pod has it, and never mounted before the API knows that this node uses it.
+import API
+import Glibc
+import Logging
+import NodeHost
+import Pods
+import Synchronization
+import System
+
+package final class DriverVolumes: Sendable {
+    /// How long a pod's preparation waits for the attachment; then it begins anew.
+    private static let attachWithin: Nanoseconds = .seconds(15)
+
+    /// A volume that a pod has.
+    struct Mounted: Sendable {
+        var volume: DriverVolume
+        /// The name of its claim; nil for inline volumes.
+        var claim: String?
+    }
+    private struct State {
+        var ledger = DriverLedger()
+        /// By pod and volume.
+        var mounted: [String: [String: Mounted]] = [:]
+        /// Volumes that this kubelet has staged itself.
+        var staged: Set<String> = []
+    }
+
+    let registry: DriverRegistry
+    let folders: DriverFolders
+    let client: any ObjectClient
+    private let nodeName: String
+    private let records: PodRecords
+    private let objects: ObjectCache
+    private let tokens: TokenSource
+    let logger: Logger
+    private let state = Mutex(State())
+    private let turns = Turns()
+
+    package init(
+        _ configuration: KubeletConfiguration, registry: DriverRegistry, client: any ObjectClient, objects: ObjectCache,
+        tokens: TokenSource, logger: Logger
+    ) {
+        self.registry = registry
+        self.client = client
+        self.objects = objects
+        self.tokens = tokens
+        self.logger = logger
+        nodeName = configuration.nodeName
+        folders = DriverFolders(root: configuration.rootDirectory)
+        records = PodRecords(rootDirectory: configuration.rootDirectory, nodeName: configuration.nodeName)
+    }
+
+    /// Volumes that must not be detached, for the Node's status.
+    package var inUse: [String] { state.withLock { $0.ledger.inUse } }
+
+    func mounted(_ uid: String) -> [Mounted] {
+        state.withLock { $0.mounted[uid]?.sorted { $0.key < $1.key }.map(\.value) ?? [] }
+    }
+
+    /// Finds what an earlier kubelet mounted. To be called before the node's status is reported.
+    package func restore() {
+        func tell(_ error: any Error) {
+            logger.error("a volume of an earlier kubelet is not known", metadata: ["error": "\(error)"])
+        }
+        for (_, record) in folders.staged(on: nodeName, unreadable: tell) {
+            state.withLock { $0.ledger.stage(record.key, isAttached: !record.attachment.isEmpty) }
+        }
+        do throws(FileError) {
+            for uid in try records.uids() {
+                for case (_, let record?) in folders.published(to: uid, on: nodeName, unreadable: tell) {
+                    state.withLock { $0.ledger.use(record.key, by: uid, isAttached: !record.attachment.isEmpty) }
+                }
+            }
+        } catch { tell(error) }
+    }
+
+    // MARK: mounting
+
+    /// Makes a volume ready for a pod. One that is mounted already stays as it is, also without its driver.
+    package func mount(
+        _ volume: DriverVolume, claim: String? = nil, for pod: JSON, group: gid_t?
+    ) async throws -> ReadyVolume {
+        guard DriverFolders.isName(volume.driver), DriverFolders.isName(volume.name), !volume.handle.isEmpty else {
+            throw VolumeError("volume \(volume.name) names no driver or no volume of it")
+        }
+        return try await turns.pass(volume.key) {
+            let directory = self.folders.published(volume, to: pod.uid)
+            let target = directory + "/mount"
+            let known = self.record(in: directory)
+            let isReady =
+                try known?.isPublished == true && known?.handle == volume.handle
+                && Self.isMounted(target, directory)
+            if !isReady {
+                try await self.prepare(volume, claim, in: directory, for: pod, group)
+            }
+            self.state.withLock {
+                $0.mounted[pod.uid, default: [:]][volume.name] = Mounted(volume: volume, claim: claim)
+            }
+            var ready = ReadyVolume(path: target, isReadOnly: volume.isReadOnly, isOwn: false)
+            ready.isDevice = volume.use.isBlock
+            return ready
+        }
+    }
+
+    /// nil also for a damaged note: the volume is then mounted once more, and its note written anew.
+    private func record(in directory: String) -> DriverRecord? {
+        do { return try DriverRecord.read(directory) } catch {
+            logger.warning("a note about a volume is not read", metadata: ["error": "\(error)"])
+            return nil
+        }
+    }
+
+    private static func isMounted(_ target: String, _ directory: String) throws(FileError) -> Bool {
+        try Files.mountPoints(below: directory).contains(target)
+    }
+
+    private func prepare(
+        _ volume: DriverVolume, _ claim: String?, in directory: String, for pod: JSON, _ group: gid_t?
+    ) async throws {
+        let driver = try registry.driver(volume.driver)
+        let policy = try await registry.policy(of: volume.driver)
+        try policy.check(volume)
+        let isAttached = policy.attaches && !volume.isEphemeral
+        state.withLock { $0.ledger.use(volume.key, by: pod.uid, isAttached: isAttached) }
+        let context = isAttached ? try await attachment(of: volume) : [:]
+        var record = DriverRecord(volume, node: nodeName, isAttached: isAttached)
+        try record.write(to: directory)
+        if driver.abilities.contains(.staging) && !volume.isEphemeral {
+            try await stage(volume, driver, record, context, group)
+        }
+        try await publish(volume, in: directory, for: pod, driver, policy, context, group)
+        if let claim, driver.abilities.contains(.expansion) { try await grow(volume, claim, pod, driver) }
+        if let group, !driver.abilities.contains(.mountGroup), policy.ownsFiles(of: volume) {
+            try await VolumeOwnership.give(
+                directory + "/mount", to: group,
+                unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
+        }
+        record.isPublished = true
+        try record.write(to: directory)
+    }
+
+    private func stage(
+        _ volume: DriverVolume, _ driver: DriverClient, _ record: DriverRecord, _ context: [String: String],
+        _ group: gid_t?
+    ) async throws {
+        guard !state.withLock({ $0.staged.contains(volume.key) }) else { return }
+        let directory = folders.staged(volume.driver, volume.handle)
+        try record.write(to: directory)
+        state.withLock { $0.ledger.stage(volume.key, isAttached: !record.attachment.isEmpty) }
+        let path = directory + "/globalmount"
+        if try !Self.isMounted(path, directory) { try Files.makeDirectory(path, mode: 0o750) }
+        try await driver.stage(
+            volume, at: path, context, secrets: try await secrets(volume.stageSecret),
+            group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+        state.withLock { _ = $0.staged.insert(volume.key) }
+    }
+
+    /// Calls the driver for one pod; also again while the pod runs, where the driver wants that.
+    func publish(
+        _ volume: DriverVolume, in directory: String, for pod: JSON, _ driver: DriverClient, _ policy: DriverPolicy,
+        _ context: [String: String], _ group: gid_t?
+    ) async throws {
+        var attributes = volume.attributes
+        attributes.merge(policy.podAttributes(pod, isEphemeral: volume.isEphemeral)) { $1 }
+        var secrets = try await secrets(volume.publishSecret)
+        if !policy.tokens.isEmpty {
+            var all: JSON = [:]
+            for request in policy.tokens {
+                all[request.audience] = try await tokens.status(
+                    for: pod, audience: request.audience, seconds: request.seconds)
+            }
+            let text = String(decoding: all.serialized(), as: UTF8.self)
+            let key = "csi.storage.k8s.io/serviceAccount.tokens"
+            if policy.putsTokensInSecrets { secrets[key] = text } else { attributes[key] = text }
+        }
+        try await driver.publish(
+            volume, at: directory + "/mount", staging: staging(of: volume, driver), context, attributes: attributes,
+            secrets: secrets, group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+    }
+
+    /// Where a volume is staged; nil for drivers that do not stage.
+    func staging(of volume: DriverVolume, _ driver: DriverClient) -> String? {
+        guard driver.abilities.contains(.staging), !volume.isEphemeral else { return nil }
+        return folders.staged(volume.driver, volume.handle) + "/globalmount"
+    }
+
+    func secrets(_ name: ObjectName?) async throws -> [String: String] {
+        guard let name else { return [:] }
+        guard let keys = try await objects.get(name) else {
+            throw VolumeError("secret \"\(name.namespace)/\(name.name)\" not found")
+        }
+        return keys.mapValues { String(decoding: $0, as: UTF8.self) }
+    }
+
+    // MARK: attachment
+
+    /// Waits until the volume is attached; returns what the driver's controller says about it.
+    func attachment(of volume: DriverVolume) async throws -> [String: String] {
+        let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
+        let end = Clock.steady() &+ Self.attachWithin
+        var pause = Duration.milliseconds(50)
+        // First the node says that it uses the volume, then it looks whether that is attached (`AttachedVolume`).
+        var node = try await report()
+        while true {
+            if AttachedVolume.attached(to: node).contains(volume.key) {
+                let found = try await client.get(AttachedVolume.attachments, namespace: nil, name: name)
+                if found["status", "attached"] == true && !found.isBeingDeleted {
+                    return found["status", "attachmentMetadata"]?.stringMap ?? [:]
+                }
+            }
+            guard Clock.steady() < end else {
+                throw VolumeError("volume \(volume.handle) is not attached for volume attachment \(name)")
+            }
+            try await Task.sleep(for: pause)
+            pause = min(pause * 2, .seconds(1))
+            node = try await client.get(.nodes, namespace: nil, name: nodeName)
+        }
+    }
+
+    /// Writes the volumes in use into the Node's status; returns the Node.
+    private func report() async throws -> JSON {
+        try await turns.pass("") {
+            let status: JSON = ["volumesInUse": AttachedVolume.inUseField(self.inUse)]
+            return try await self.client.patch(
+                .nodes, namespace: nil, name: self.nodeName, subresource: "status", type: .merge, ["status": status])
+        }
+    }
+}
+
+// The way back.
+extension DriverVolumes {
+    /// Takes a pod's volumes from it, and from the node those that no other pod has. Its containers must have ended. An
+    /// error means that a driver still has a volume of the pod: the call has to be repeated.
+    package func release(uid: String) async throws {
+        guard DriverFolders.isName(uid) else { return }
+        let found = folders.published(to: uid, on: nodeName) { error in
+            logger.error("a note about a volume is not read", metadata: ["error": "\(error)"])
+        }
+        if !found.isEmpty {
+            // A subPath is a second mount of the volume, which would keep it busy.
+            for path in try Files.mountPoints(below: folders.subPaths(of: uid)).reversed() { try Files.unmount(path) }
+        }
+        for (directory, record) in found {
+            guard let record else {
+                // Nothing says which driver it was: the kernel lets go of the volume without it.
+                try DriverFolders.clear(directory)
+                continue
+            }
+            try await turns.pass(record.key) {
+                let driver = try self.registry.driver(record.driver)
+                try await driver.unpublish(record.handle, from: directory + "/mount")
+                try DriverFolders.clear(directory)
+                self.state.withLock { $0.ledger.leave(record.key, uid) }
+                await self.unstage(record)
+            }
+        }
+        let before = inUse
+        state.withLock { state in
+            state.ledger.leave(all: uid)
+            state.mounted[uid] = nil
+        }
+        if before != inUse { await tellInUse() }
+    }
+
+    /// Unstages the volumes that no pod has: what a killed kubelet, or a driver that did not answer, left behind.
+    package func releaseUnused() async {
+        let all = folders.staged(on: nodeName) { error in
+            logger.warning("a staged volume is not known", metadata: ["error": "\(error)"])
+        }
+        for (_, record) in all where !state.withLock({ $0.ledger.isUsed(record.key) }) {
+            do { try await turns.pass(record.key) { await self.unstage(record) } } catch {
+                logger.warning("a volume stays staged", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
+            }
+        }
+    }
+
+    /// A failure keeps no pod from its end: `releaseUnused` tries again.
+    private func unstage(_ record: DriverRecord) async {
+        let directory = folders.staged(record.driver, record.handle)
+        guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }
+        state.withLock { _ = $0.staged.remove(record.key) }
+        do {
+            let driver = try registry.driver(record.driver)
+            if driver.abilities.contains(.staging) {
+                try await driver.unstage(record.handle, from: directory + "/globalmount")
+            }
+            try DriverFolders.clear(directory)
+        } catch {
+            let text = (error as? VolumeError)?.message ?? "\(error)"
+            return logger.warning(
+                "a volume stays staged", metadata: ["volume": "\(record.handle)", "error": "\(text)"])
+        }
+        state.withLock { $0.ledger.unstage(record.key) }
+        if !record.attachment.isEmpty { await tellInUse() }
+    }
+
+    /// The Node's next status says it too: nothing is lost when the API does not answer.
+    private func tellInUse() async {
+        do { _ = try await report() } catch {
+            logger.debug("the API does not know the volumes in use", metadata: ["error": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,211 @@
+// Certificates of pods: makes a key, asks the signer for a certificate by a PodCertificateRequest, and asks again
+// before the certificate ends. Keys stay in memory and in the pod's volume; a kubelet that starts anew asks anew, and
+// the volume shows the former certificate until the next one is issued.
+import API
+import NetPKI
+import NodeHost
+import Pods
+import Synchronization
+import System
+
+package final class PodCertificates: Sendable {
+    static let certificatesMax = 4096
+    /// How long a pod's volume waits for the signer before it is tried again.
+    private static let patience: Duration = .seconds(5)
+    /// A request that the API no longer has counts as deleted after so long.
+    private static let forgottenAfter: Nanoseconds = .seconds(600)
+
+    package struct Credentials: Sendable, Equatable {
+        /// PKCS#8 in PEM.
+        package var key: String
+        package var chain: String
+    }
+    private struct Place: Hashable {
+        var podUID: String
+        var volume: String
+        var source: Int
+    }
+    private struct Pending {
+        var name: String
+        var key: String
+        var since: Nanoseconds
+    }
+    private struct Issued {
+        var credentials: Credentials
+        var refreshAt: Nanoseconds
+        var endsAt: Nanoseconds
+        var isOverdueTold = false
+        var isEndTold = false
+    }
+    private struct Entry {
+        var pending: Pending?
+        var issued: Issued?
+        var refusal: String?
+    }
+
+    private let client: any ObjectClient
+    private let nodeName: String
+    private let tell: @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
+    private let requests: Informer<JSON>
+    private let isStarted = Mutex(false)
+    private let entries = Mutex<[Place: Entry]>([:])
+
+    /// `tell` records a warning about a pod.
+    package init(
+        client: any ObjectClient, nodeName: String,
+        tell: @escaping @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
+    ) {
+        (self.client, self.nodeName, self.tell) = (client, nodeName, tell)
+        requests = Informer(
+            client, InformerScope(.podCertificateRequests, fieldSelector: "spec.nodeName=\(nodeName)"))
+    }
+
+    /// Forgets the certificates of a pod that is over.
+    package func forget(podUID: String) {
+        entries.withLock { entries in entries = entries.filter { $0.key.podUID != podUID } }
+    }
+
+    package func stop() { requests.stop() }
+
+    /// The key and the certificates of one projection; throws while the signer has not issued any.
+    package func credentials(
+        _ source: JSON, at index: Int, of volume: String, for pod: JSON
+    ) async throws -> Credentials {
+        if isStarted.withLock({ isStarted in
+            defer { isStarted = true }
+            return !isStarted
+        }) {
+            requests.start()
+        }
+        let place = Place(podUID: pod.uid, volume: volume, source: index)
+        var entry = try entry(at: place)
+        if let refusal = entry.refusal { throw VolumeError(refusal) }
+        let isDue = entry.issued.map { $0.refreshAt <= Clock.now() } ?? true
+        if entry.pending == nil && isDue {
+            do { entry.pending = try await request(source, pod) } catch {
+                guard let issued = entry.issued else { throw error }
+                note(place, entry, issued, pod)
+                return issued.credentials
+            }
+            remember(place, entry)
+        }
+        if let pending = entry.pending {
+            entry = await answered(entry, pending, pod, waits: entry.issued == nil)
+            remember(place, entry)
+        }
+        if let refusal = entry.refusal { throw VolumeError(refusal) }
+        guard let issued = entry.issued else { throw VolumeError("credential bundle is not issued yet") }
+        note(place, entry, issued, pod)
+        return issued.credentials
+    }
+
+    /// An entry is made before the API is asked, or requests without a place here would pile up there.
+    private func entry(at place: Place) throws(VolumeError) -> Entry {
+        let entry = entries.withLock { entries -> Entry? in
+            if entries[place] == nil && entries.count < Self.certificatesMax { entries[place] = Entry() }
+            return entries[place]
+        }
+        guard let entry else { throw VolumeError("this node has \(Self.certificatesMax) certificates of pods already") }
+        return entry
+    }
+
+    /// Changes the entry of a pod that is not over yet.
+    private func remember(_ place: Place, _ entry: Entry) {
+        entries.withLock { if $0[place] != nil { $0[place] = entry } }
+    }
+
+    // MARK: the request
+
+    private func request(_ source: JSON, _ pod: JSON) async throws -> Pending {
+        guard let type = PodKeyType(rawValue: source["keyType"]?.string ?? "") else {
+            throw VolumeError("unknown key type \(source["keyType"]?.string ?? "")")
+        }
+        let account = pod["spec", "serviceAccountName"]?.string?.nonEmpty ?? "default"
+        let accountUID = try await client.get(.serviceAccounts, namespace: pod.namespace, name: account).uid
+        let nodeUID = try await client.get(.nodes, namespace: nil, name: nodeName).uid
+        let made = try await PatientThread.run("make", "a key") { try type.make() }
+        var spec: JSON = [
+            "signerName": source["signerName"] ?? "", "podName": .string(pod.name), "podUID": .string(pod.uid),
+            "serviceAccountName": .string(account), "serviceAccountUID": .string(accountUID),
+            "nodeName": .string(nodeName), "nodeUID": .string(nodeUID),
+            "stubPKCS10Request": .string(Base64.encode(made.request))
+        ]
+        spec["maxExpirationSeconds"] = source["maxExpirationSeconds"]
+        spec["unverifiedUserAnnotations"] = source["userAnnotations"]
+        let owner: JSON = ["apiVersion": "v1", "kind": "Pod", "name": .string(pod.name), "uid": .string(pod.uid)]
+        let request = try await client.create(
+            .podCertificateRequests, namespace: pod.namespace,
+            [
+                "apiVersion": "certificates.k8s.io/v1beta1", "kind": "PodCertificateRequest",
+                "metadata": [
+                    "generateName": "req-", "namespace": .string(pod.namespace), "ownerReferences": [owner]
+                ], "spec": spec
+            ])
+        return Pending(name: request.name, key: made.keyPEM, since: Clock.steady())
+    }
+
+    // MARK: the answer
+
+    /// The entry with the signer's answer, if there is one by now.
+    private func answered(_ entry: Entry, _ pending: Pending, _ pod: JSON, waits: Bool) async -> Entry {
+        let end = ContinuousClock.now + (waits ? Self.patience : .zero)
+        var entry = entry
+        while true {
+            let request = requests.get("\(pod.namespace)/\(pending.name)")
+            if let request, let condition = Self.verdict(request) {
+                entry.pending = nil
+                take(condition, request, pending, pod, &entry)
+                return entry
+            }
+            if request == nil && Clock.steady() &- pending.since > Self.forgottenAfter { entry.pending = nil }
+            guard ContinuousClock.now < end else { return entry }
+            do { try await Task.sleep(for: .milliseconds(50)) } catch { return entry }
+        }
+    }
+
+    private static func verdict(_ request: JSON) -> JSON? {
+        (request["status", "conditions"]?.elements ?? []).first {
+            ["Issued", "Denied", "Failed"].contains($0["type"]?.string ?? "")
+        }
+    }
+
+    private func take(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry) {
+        let type = condition["type"]?.string ?? ""
+        guard type != "Issued" else {
+            let blocks = PEMBlock.all(in: request["status", "certificateChain"]?.string ?? "")
+            func time(_ member: String) -> Nanoseconds {
+                request["status", member]?.string.flatMap(TimeText.parse) ?? .max
+            }
+            // Not all pods of a node renew at once.
+            let pause = Nanoseconds.random(in: 0..<Nanoseconds.seconds(300))
+            entry.issued = Issued(
+                credentials: Credentials(key: pending.key, chain: blocks.map(\.text).joined()),
+                refreshAt: min(min(time("beginRefreshAt"), .max - pause) + pause, time("notAfter")),
+                endsAt: time("notAfter"))
+            return
+        }
+        let (reason, message) = (condition["reason"]?.string ?? "", condition["message"]?.string ?? "")
+        let verb = type == "Denied" ? "denied" : "failed"
+        entry.refusal = "PodCertificateRequest was permanently \(verb): reason=\"\(reason)\" message=\"\(message)\""
+        tell(
+            pod, type,
+            "PodCertificateRequest \(pod.namespace)/\(pending.name) \(type == "Denied" ? "was denied" : "failed"), "
+                + "reason=\"\(reason)\", message=\"\(message)\"")
+    }
+
+    /// Tells once that a certificate is late or over.
+    private func note(_ place: Place, _ entry: Entry, _ issued: Issued, _ pod: JSON) {
+        var (entry, issued) = (entry, issued)
+        let now = Clock.now()
+        if issued.refreshAt != .max, now > issued.refreshAt &+ .seconds(600), !issued.isOverdueTold {
+            issued.isOverdueTold = true
+            tell(pod, "CertificateOverdueForRefresh", "PodCertificate refresh overdue")
+        }
+        if now > issued.endsAt, !issued.isEndTold {
+            issued.isEndTold = true
+            tell(pod, "CertificateExpired", "PodCertificate expired")
+        }
+        entry.issued = issued
+        remember(place, entry)
+    }
+}

@@ -1,0 +1,32 @@
+// A volume that containers can use, or why there is none.
+
+/// A volume that can be mounted into containers.
+package struct ReadyVolume: Sendable, Equatable {
+    /// On this machine.
+    package var path: String
+    /// Read-only whatever its mounts say, because its files come from the API.
+    package var isReadOnly = false
+    /// Its files belong to this pod alone, so that they may carry the pod's SELinux label.
+    package var isOwn = true
+    /// An image that the runtime mounts instead of a path.
+    package var image = ""
+    /// Its content never changes: a missing subPath cannot appear later.
+    package var isFixed = false
+    /// A raw device, for `volumeDevices` of containers.
+    package var isDevice = false
+    package init(path: String, isReadOnly: Bool = false, isOwn: Bool = true) {
+        self.path = path
+        self.isReadOnly = isReadOnly
+        self.isOwn = isOwn
+    }
+    package init(image: String) {
+        self.init(path: "", isReadOnly: true, isOwn: false)
+        self.image = image
+    }
+}
+
+/// A volume that cannot be made ready; FailedMount shows the message.
+package struct VolumeError: Error, Sendable, Equatable {
+    package var message: String
+    package init(_ message: String) { self.message = message }
+}

@@ -1,0 +1,39 @@
+// Gives the files of a volume to the group of its pod (`fsGroup`): every file becomes readable and writable for it, and
+// new files in the directories belong to it too. Other pods may write to the volume meanwhile: a path that leads out of
+// it is never touched.
+import Glibc
+import NodeHost
+import System
+
+enum VolumeOwnership {
+    /// A large volume takes long; its pod waits.
+    private static let secondsMax: Int64 = 24 * 3600
+
+    /// `unlessRootHasIt`: a volume whose root has the right group and mode is left as it is.
+    static func give(_ path: String, to group: gid_t, unlessRootHasIt: Bool) async throws {
+        try await PatientThread.run("chown", path, seconds: secondsMax) {
+            let volume = try TenantDirectory(path)
+            let root = try volume.open(".")
+            if unlessRootHasIt, let found = root.status, found.group == group,
+                found.permissions & mode(of: found) == mode(of: found)
+            {
+                return
+            }
+            try volume.forEachFile { entry throws(FileError) in
+                if let file = try entry.open() { try give(file, group) }
+                return true
+            }
+            // The root comes last: while it lacks the group, everything is looked at again.
+            try give(root, group)
+        }
+    }
+
+    /// The bits that a file needs at least.
+    private static func mode(of found: FileStatus) -> UInt32 { found.isDirectory ? 0o2770 : 0o660 }
+
+    private static func give(_ file: OpenFile, _ group: gid_t) throws(FileError) {
+        guard let found = file.status, !found.isKind(S_IFLNK) else { return }
+        try file.changeOwner(group: group)
+        try file.changeMode(mode_t(found.permissions | mode(of: found)))
+    }
+}

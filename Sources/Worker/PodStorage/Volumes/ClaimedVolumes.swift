@@ -1,0 +1,119 @@
+// Volumes behind claims: of CSI drivers, directories of this machine and of NFS servers. A directory that Tern's
+// provisioner promised is made when the first pod comes; others must be there. Its size is not enforced: a directory
+// can fill its disk.
+import API
+import Glibc
+import NodeHost
+import System
+
+package struct ClaimedVolumes {
+    private let rootDirectory: String
+    private let client: any ObjectClient
+    /// nil: no volumes of CSI drivers.
+    private let drivers: DriverVolumes?
+    /// Mounts a directory of an NFS server with these options.
+    private let mountShare: (JSON, [String]) async throws -> ReadyVolume
+    private let uses: LocalVolumeUses
+    /// One pod after the other gives a volume's files to its group.
+    private static let turns = Turns()
+
+    package init(
+        rootDirectory: String, client: any ObjectClient, drivers: DriverVolumes? = nil,
+        mountShare: @escaping (JSON, [String]) async throws -> ReadyVolume = { _, _ in
+            throw VolumeError("directories of NFS servers are not supported here")
+        }
+    ) {
+        self.rootDirectory = rootDirectory
+        self.client = client
+        self.drivers = drivers
+        self.mountShare = mountShare
+        uses = LocalVolumeUses(rootDirectory: rootDirectory)
+    }
+
+    /// The claim that a volume of a pod stands for; nil for other volumes.
+    package static func claimName(_ volume: JSON, of pod: JSON) -> String? {
+        if let claim = volume["persistentVolumeClaim"] { return claim["claimName"]?.string ?? "" }
+        return volume["ephemeral"] == nil ? nil : "\(pod.name)-\(volume["name"]?.string ?? "")"
+    }
+
+    package func prepare(
+        _ volume: JSON, claim name: String, _ pod: JSON, group: gid_t?
+    ) async throws -> ReadyVolume {
+        let claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
+        if volume["ephemeral"] != nil, claim.controllerReference?["uid"]?.string != pod.uid {
+            throw VolumeError("PVC \(pod.namespace)/\(name) was not created for pod \(pod.namespace)/\(pod.name)")
+        }
+        guard claim["status", "phase"] == "Bound", let volumeName = claim["spec", "volumeName"]?.string?.nonEmpty else {
+            throw VolumeError("persistentvolumeclaim \"\(name)\" is not bound")
+        }
+        let bound = try await client.get(.persistentVolumes, namespace: nil, name: volumeName)
+        guard bound["spec", "claimRef", "uid"]?.string == claim.uid else {
+            throw VolumeError("volume \"\(volumeName)\" belongs to another claim")
+        }
+        let isReadOnly = volume["persistentVolumeClaim", "readOnly"]?.bool ?? false
+        if let drivers, let found = DriverVolume(persistent: bound, isReadOnly: isReadOnly) {
+            return try await drivers.mount(found, claim: name, for: pod, group: group)
+        }
+        if let share = bound["spec", "nfs"] {
+            let options = (bound["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
+            var ready = try await mountShare(share, options)
+            ready.isReadOnly = ready.isReadOnly || isReadOnly
+            return ready
+        }
+        let path = try await path(of: bound, for: pod.uid, group)
+        if bound["spec", "local"] != nil && !isProvisioned(bound) {
+            try await own(path, bound.name, pod, isReadOnly ? nil : group)
+        }
+        return ReadyVolume(path: path, isReadOnly: isReadOnly, isOwn: false)
+    }
+
+    /// Whether Tern made the volume for its claim.
+    private func isProvisioned(_ volume: JSON) -> Bool {
+        volume.annotations["pv.kubernetes.io/provisioned-by"] == LocalStorage.provisioner
+    }
+
+    private func path(of volume: JSON, for uid: String, _ group: gid_t?) async throws -> String {
+        if volume["spec", "volumeMode"] == "Block" {
+            throw VolumeError("raw block volumes are not supported: \(volume.name)")
+        }
+        if isProvisioned(volume) {
+            let path = try LocalVolumeKeeper.path(volume.name, below: rootDirectory)
+            // From now on the directory stays until the pod's containers have ended.
+            try uses.begin(volume.name, by: uid)
+            return try await PatientThread.run("mkdir", path) { [rootDirectory] in
+                LocalVolumeKeeper.closeFolder(below: rootDirectory)
+                return try Self.make(path, group)
+            }
+        }
+        if let host = volume["spec", "hostPath"] { return try await PodVolumes.checked(host) }
+        if let local = volume["spec", "local", "path"] {
+            return try await PodVolumes.checked(["path": local, "type": "Directory"])
+        }
+        throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
+    }
+
+    /// Gives the files of a local volume to the group of the first pod that uses it on this node. Later pods leave them
+    /// as they are while it runs.
+    private func own(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
+        guard let group else { return try uses.begin(volume, by: pod.uid) }
+        try await Self.turns.pass("\(rootDirectory) \(volume)") { [uses] in
+            guard try uses.beginOwning(volume, by: pod.uid) else { return }
+            try await VolumeOwnership.give(
+                path, to: group,
+                unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
+            try uses.endOwning(volume, by: pod.uid)
+        }
+    }
+
+    /// Open to every user, since the users of its pods are not known. Later the pods may change its mode.
+    private static func make(_ path: String, _ group: gid_t?) throws(FileError) -> String {
+        if Files.isRealDirectory(path) { return path }
+        let new = path + ".new"
+        try Files.makeDirectory(Files.parent(of: path), mode: 0o700)
+        try Files.makeDirectory(new, exactMode: 0o700)
+        if let group { try Files.changeOwner(new, group: group) }
+        try Files.changeMode(new, group == nil ? 0o777 : 0o2777)
+        try Files.rename(new, to: path)
+        return path
+    }
+}

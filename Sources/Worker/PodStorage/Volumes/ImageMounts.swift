@@ -1,0 +1,99 @@
+// Volumes that show an image, where the runtime's mounts cannot name one (containerd before 2.1): the image's files
+// are mounted below the pod's directory, and containers see them there as they see any other volume.
+// Each is kept by the runtime under the names of its pod and volume, so that a restarted kubelet finds it again. None
+// may outlive its pod.
+import CLinux
+import CRI
+import Glibc
+import NodeHost
+import Synchronization
+import System
+
+package struct ImageMounts: Sendable {
+    private let runtime: any ContainerRuntime
+    private let podsDirectory: String
+    /// Containers of a pod that start together share the mount.
+    private static let turn = Mutex(())
+
+    package init(runtime: any ContainerRuntime, rootDirectory: String) {
+        self.runtime = runtime
+        podsDirectory = rootDirectory + "/pods"
+    }
+
+    private func directory(_ uid: String) -> String { "\(podsDirectory)/\(uid)/volumes/kubernetes.io~image" }
+    private static func key(_ uid: String, _ volume: String) -> String { "tern-volume/\(uid)/\(volume)" }
+
+    /// Mounts the image and returns the path of its files.
+    package func mount(_ image: String, volume: String, uid: String) async throws -> String {
+        guard AtomicWriter.isSafe(volume), !volume.contains("/") else {
+            throw VolumeError("volume name \(volume) is no name")
+        }
+        let path = "\(directory(uid))/\(volume)"
+        let parts = try await runtime.viewImage(image, key: Self.key(uid, volume))
+        guard parts.count == 1, let files = parts.first else {
+            throw VolumeError("image \(image) consists of \(parts.count) file systems")
+        }
+        try await PatientThread.run("mount", path) {
+            try Self.turn.withLock { _ throws(FileError) in
+                try Files.makeDirectory(path)
+                if try !Files.mountPoints(below: directory(uid)).contains(path) {
+                    try ImageFiles(files).mount(at: path)
+                }
+            }
+        }
+        return path
+    }
+
+    /// Unmounts the pod's images and has the runtime forget them.
+    package func release(uid: String) async throws {
+        let directory = directory(uid)
+        guard AtomicWriter.isSafe(uid), Files.isDirectory(directory) else { return }
+        for volume in try Files.list(directory) {
+            try Files.unmount("\(directory)/\(volume)")
+            do throws(RuntimeError) { try await runtime.removeView(Self.key(uid, volume)) } catch {
+                guard error.isNotFound else { throw error }
+            }
+            try Files.removeTree("\(directory)/\(volume)")
+        }
+    }
+}
+
+/// How the layers of an image are mounted as one: paths are shortened, since an image may have more layers than a page
+/// of options holds.
+package struct ImageFiles: Sendable, Equatable {
+    package var type: String
+    package var source: String
+    /// The directory that all layers stand in; `options` name them from there.
+    package var base = "/"
+    package var options: String
+    private static let layers = "lowerdir="
+
+    package init(_ files: SnapshotMount) {
+        (type, source) = (files.type, files.source)
+        let own = files.options.filter { !["ro", "rw", "bind", "rbind"].contains($0) }
+        options = own.joined(separator: ",")
+        guard let list = own.first(where: { $0.hasPrefix(Self.layers) }) else { return }
+        let paths = list.dropFirst(Self.layers.count).split(separator: ":").map { $0.split(separator: "/") }
+        guard var shared = paths.first?.dropLast(), !paths.isEmpty else { return }
+        for path in paths {
+            while !path.starts(with: shared) || path.count == shared.count { shared = shared.dropLast() }
+        }
+        base = "/" + shared.joined(separator: "/")
+        let short = paths.map { $0.dropFirst(shared.count).joined(separator: "/") }.joined(separator: ":")
+        options = ([Self.layers + short] + own.filter { $0 != list }).joined(separator: ",")
+    }
+
+    /// Read-only. Leaves the calling thread in another directory.
+    func mount(at path: String) throws(FileError) {
+        if type == "bind" {
+            try Files.bindMount(source, at: path)
+            guard tern_mount_from("/", "", path, "", UInt(MS_REMOUNT | MS_BIND | MS_RDONLY), "") == 0 else {
+                throw FileError("mount read-only", path)
+            }
+            return
+        }
+        guard tern_mount_from(base, source, path, type, UInt(MS_RDONLY), options) == 0 else {
+            throw FileError("mount \(type)", path)
+        }
+    }
+}

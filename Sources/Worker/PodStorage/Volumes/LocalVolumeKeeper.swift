@@ -1,0 +1,112 @@
+// Removes the directories of volumes that no claim uses any more. The controller writes their names into an annotation
+// of the Node (`LocalStorage`); a name goes from there when its directory is gone. A directory stays while a container
+// of this node may use it, also one whose pod the API no longer has. It touches nothing but the directories of Tern's
+// provisioner.
+import API
+import Logging
+import NodeHost
+import System
+
+package final class LocalVolumeKeeper: Sendable {
+    private let configuration: KubeletConfiguration
+    private let client: any ObjectClient
+    private let logger: Logger
+    private let uses: LocalVolumeUses
+    private static let retryAfter = Duration.seconds(5)
+    /// A large volume takes long.
+    private static let removalSecondsMax: Int64 = 24 * 3600
+
+    package init(_ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger) {
+        self.configuration = configuration
+        self.client = client
+        self.logger = logger
+        uses = LocalVolumeUses(rootDirectory: configuration.rootDirectory)
+    }
+
+    /// The directory of a volume; refuses names that lead out of it.
+    package static func path(_ name: String, below root: String) throws(VolumeError) -> String {
+        guard name.hasPrefix("pvc-"), AtomicWriter.isSafe(name), !name.contains("/") else {
+            throw VolumeError("volume \(name) has no directory of ours")
+        }
+        return "\(root)/\(LocalStorage.folder)/\(name)"
+    }
+
+    /// The directory of all volumes: only root passes it, since the volumes themselves are open to every user. Returns
+    /// why it stays open, for example on a network's file system.
+    @discardableResult
+    static func closeFolder(below root: String) -> FileError? {
+        let folder = "\(root)/\(LocalStorage.folder)"
+        // An earlier version left it open. A link leads to a directory of the administrator's, which keeps its mode.
+        if let found = Files.linkStatus(folder), found.isDirectory, found.permissions != 0o700 {
+            do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }
+        }
+        return nil
+    }
+
+    /// Runs until the task is cancelled.
+    package func run() async {
+        if let error = Self.closeFolder(below: configuration.rootDirectory) {
+            logger.warning("volumes are open to the machine's users", metadata: ["error": "\(error)"])
+        }
+        let scope = InformerScope(.nodes, fieldSelector: "metadata.name=\(configuration.nodeName)")
+        let (asked, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let own = Informer(client, scope) { LocalStorage.removals($0) }
+        own.onChange { change in
+            switch change {
+            case .added(_, let names), .updated(_, _, let names): if !names.isEmpty { continuation.yield() }
+            case .deleted: break
+            }
+        }
+        own.start()
+        for await _ in asked {
+            if await removeAll() { continue }
+            do { try await Task.sleep(for: Self.retryAfter) } catch { break }
+            continuation.yield()
+        }
+        own.stop()
+    }
+
+    /// False when something is left to do.
+    private func removeAll() async -> Bool {
+        do {
+            let node = try await client.get(.nodes, namespace: nil, name: configuration.nodeName)
+            let names = LocalStorage.removals(node)
+            if names.isEmpty { return true }
+            var rest: [String] = []
+            for name in names where await !remove(name) { rest.append(name) }
+            guard rest.count < names.count else { return false }
+            let left: JSON = rest.isEmpty ? .null : .string(rest.joined(separator: ","))
+            let patch: JSON = [
+                "metadata": [
+                    "resourceVersion": .string(node.resourceVersion), "annotations": [LocalStorage.removalList: left]
+                ]
+            ]
+            _ = try await client.patch(
+                .nodes, namespace: nil, name: configuration.nodeName, subresource: nil, type: .merge, patch)
+            return rest.isEmpty
+        } catch {
+            logger.debug("volumes to remove are not known", metadata: ["error": "\(error)"])
+            return false
+        }
+    }
+
+    private func remove(_ name: String) async -> Bool {
+        do {
+            let path = try Self.path(name, below: configuration.rootDirectory)
+            let users = try uses.users(of: name)
+            guard users.isEmpty else {
+                logger.debug("a volume waits for its pods", metadata: ["volume": "\(name)", "pods": "\(users)"])
+                return false
+            }
+            try await PatientThread.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }
+            logger.info("volume removed", metadata: ["volume": "\(name)"])
+            return true
+        } catch let error as VolumeError {
+            logger.warning("a volume is not removed", metadata: ["error": "\(error.message)"])
+            return true
+        } catch {
+            logger.warning("a volume is not removed", metadata: ["volume": "\(name)", "error": "\(error)"])
+            return false
+        }
+    }
+}

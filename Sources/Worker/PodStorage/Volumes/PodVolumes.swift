@@ -1,0 +1,255 @@
+// A pod's volumes on this node: made before its sandbox, refreshed while it runs, taken down after it.
+// Layout as upstream: <root>/pods/<uid>/volumes/kubernetes.io~<kind>/<name>. Effects only; what goes into the files is
+// decided in VolumeFiles.swift. It must never follow a link out of a volume.
+import API
+import Glibc
+import NodeHost
+import Pods
+import System
+
+package struct PodVolumes: Sendable {
+    package let rootDirectory: String
+    private let client: any ObjectClient
+    private let files: VolumeFiles
+    private let programs: ProgramRunner
+    /// nil: no volumes of CSI drivers.
+    private let drivers: DriverVolumes?
+    private let times: KubeletTimes?
+
+    package init(
+        rootDirectory: String, client: any ObjectClient, files: VolumeFiles, programs: ProgramRunner = .none,
+        drivers: DriverVolumes? = nil, times: KubeletTimes? = nil
+    ) {
+        self.times = times
+        self.programs = programs
+        self.drivers = drivers
+        self.rootDirectory = rootDirectory
+        self.client = client
+        self.files = files
+    }
+
+    package func podDirectory(_ uid: String) -> String { "\(rootDirectory)/pods/\(uid)" }
+    private func directory(_ uid: String, _ kind: String, _ name: String) -> String {
+        "\(podDirectory(uid))/volumes/kubernetes.io~\(kind)/\(name)"
+    }
+
+    /// Makes every volume ready. Returns them by name; those that show an image are the runtime's.
+    package func prepare(_ pod: JSON, _ facts: PodFacts) async throws(VolumeError) -> [String: ReadyVolume] {
+        guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
+            throw VolumeError("pod uid \(pod.uid) is no name")
+        }
+        var ready: [String: ReadyVolume] = [:]
+        for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
+            let name = volume["name"]?.string ?? ""
+            guard AtomicWriter.isSafe(name), !name.contains("/") else {
+                throw VolumeError("volume name \(name) is no name")
+            }
+            let began = Clock.steady()
+            var isGood = false
+            defer { times?.mounted(Self.kind(volume), isGood: isGood, since: began) }
+            do {
+                ready[name] = try await prepare(volume, name, pod, facts)
+                isGood = true
+            } catch let error as FileError {
+                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
+            } catch let error as VolumeError {
+                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error.message)")
+            } catch {
+                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
+            }
+        }
+        return ready
+    }
+
+    /// The member that names the kind of a volume.
+    package static func kind(_ volume: JSON) -> String { volume.object?.keys.first { $0 != "name" } ?? "" }
+
+    private func prepare(_ volume: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts) async throws -> ReadyVolume {
+        let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
+        if let empty = volume["emptyDir"] { return ReadyVolume(path: try emptyDirectory(empty, name, pod, group)) }
+        if let host = volume["hostPath"] { return ReadyVolume(path: try await Self.checked(host), isOwn: false) }
+        if let share = volume["nfs"] { return try await shared(share, name, pod.uid) }
+        if let drivers, volume["csi"] != nil {
+            return try await drivers.mount(DriverVolume(inline: volume, of: pod), for: pod, group: group)
+        }
+        if let claim = ClaimedVolumes.claimName(volume, of: pod) {
+            let claimed = ClaimedVolumes(rootDirectory: rootDirectory, client: client, drivers: drivers) {
+                try await shared($0, name, pod.uid, options: $1)
+            }
+            return try await claimed.prepare(volume, claim: claim, pod, group: group)
+        }
+        guard let kind = VolumeFiles.kind(of: volume) else {
+            throw VolumeError("this kind of volume is not supported: \(Self.kinds(volume))")
+        }
+        let path = directory(pod.uid, kind, name)
+        try Files.makeDirectory(path)
+        if (kind == "secret" || kind == "projected") && !Files.isMountPoint(path) {
+            try Files.mountTmpfs(at: path, sizeBytes: nil)
+        }
+        try await project(volume, at: path, pod, facts, group)
+        return ReadyVolume(path: path, isReadOnly: true)
+    }
+
+    private func project(_ volume: JSON, at path: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?) async throws
+    {
+        let content = try await files.content(of: volume, pod, facts)
+        let readable =
+            group == nil
+            ? content
+            : content.mapValues { ProjectedFile(bytes: $0.bytes, mode: $0.mode | 0o440, user: $0.user) }
+        try Files.changeMode(path, group == nil ? 0o755 : 0o2775)
+        if let group { try Files.changeOwner(path, group: group) }
+        try AtomicWriter.write(readable, to: path, group: group, stamp: Clock.now())
+    }
+
+    private static func kinds(_ volume: JSON) -> String {
+        (volume.object?.keys ?? []).filter { $0 != "name" }.joined(separator: ", ")
+    }
+
+    /// Brings projected volumes up to date; what cannot be read now stays as it is. Returns what failed.
+    package func refresh(_ pod: JSON, _ facts: PodFacts) async -> [VolumeError] {
+        var problems: [VolumeError] = []
+        let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
+        for volume in pod["spec", "volumes"]?.elements ?? [] {
+            guard let kind = VolumeFiles.kind(of: volume), let name = volume["name"]?.string else { continue }
+            let path = directory(pod.uid, kind, name)
+            guard Files.isDirectory(path) else { continue }
+            do { try await project(volume, at: path, pod, facts, group) } catch {
+                problems.append(VolumeError("volume \"\(name)\": \(error)"))
+            }
+        }
+        if let drivers { problems += await drivers.refresh(pod, group: group) }
+        return problems
+    }
+
+    private func emptyDirectory(_ empty: JSON, _ name: String, _ pod: JSON, _ group: gid_t?) throws -> String {
+        let path = directory(pod.uid, "empty-dir", name)
+        let mode: mode_t = group == nil ? 0o777 : 0o2777
+        let medium = empty["medium"]?.string ?? ""
+        if medium.hasPrefix("HugePages") {
+            try Files.makeDirectory(path)
+            let page = try Self.hugePage(medium, pod)
+            if !Files.isMountPoint(path) {
+                try Files.mountHugePages(at: path, pageBytes: page, mode: mode, group: group)
+            }
+            return path
+        }
+        guard ["", "Memory"].contains(medium) else { throw VolumeError("storage medium \(medium) is not supported") }
+        if medium == "Memory" {
+            try Files.makeDirectory(path)
+            if !Files.isMountPoint(path) {
+                // Sticky, as upstream: the pod's users must not remove each other's files.
+                let mode = mode | 0o1000
+                let size = Amount.units(empty["sizeLimit"]).flatMap { $0 > 0 ? $0 : nil }
+                try Files.mountTmpfs(at: path, sizeBytes: size, mode: mode, group: group)
+            }
+            return path
+        }
+        // The directory has its owner and mode before it gets its name. Afterwards its mode stays as the pod sets it:
+        // databases refuse a data directory with another mode.
+        guard !Files.isDirectory(path) else { return path }
+        let new = path + ".new"
+        try Files.makeDirectory(Files.parent(of: path))
+        try Files.makeDirectory(new, exactMode: 0o700)
+        if let group { try Files.changeOwner(new, group: group) }
+        try Files.changeMode(new, mode)
+        try Files.rename(new, to: path)
+        return path
+    }
+
+    /// The size of the pages of a volume in huge pages: `HugePages-2Mi` names it, `HugePages` means the only one that
+    /// the pod's containers ask for.
+    static func hugePage(_ medium: String, _ pod: JSON) throws(VolumeError) -> Int64 {
+        let asked = Set(PodRequests(pod).hugePages.keys.compactMap(HugePages.pageBytes))
+        guard medium != "HugePages" else {
+            guard asked.count < 2 else { throw VolumeError("medium \(medium) has pages of several sizes: name one") }
+            guard let page = asked.first else { throw VolumeError("no container of the pod asks for huge pages") }
+            return page
+        }
+        guard let page = HugePages.pageBytes("hugepages-" + medium.dropFirst("HugePages-".count)), asked.contains(page)
+        else { throw VolumeError("no container of the pod asks for huge pages of the medium \(medium)") }
+        return page
+    }
+
+    /// The path on this machine. It may lie on a dead network file system.
+    static func checked(_ host: JSON) async throws -> String {
+        try await PatientThread.run("stat", host["path"]?.string ?? "") { try hostPath(host) }
+    }
+
+    static func hostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {
+        let path = host["path"]?.string ?? ""
+        guard path.hasPrefix("/"), !path.split(separator: "/").contains("..") else {
+            throw .volume(VolumeError("invalid host path \(path)"))
+        }
+        let type = host["type"]?.string ?? ""
+        do throws(FileError) {
+            if type == "DirectoryOrCreate" { try Files.makeDirectory(path) }
+            if type == "FileOrCreate" && !Files.exists(path) { try Files.writeInPlace([], to: path) }
+        } catch {
+            throw .file(error)
+        }
+        let wanted: [String: (mode_t, String)] = [
+            "DirectoryOrCreate": (S_IFDIR, "directory"), "Directory": (S_IFDIR, "directory"),
+            "FileOrCreate": (S_IFREG, "file"),
+            "File": (S_IFREG, "file"), "Socket": (S_IFSOCK, "socket file"), "CharDevice": (S_IFCHR, "character device"),
+            "BlockDevice": (S_IFBLK, "block device")
+        ]
+        guard let (mode, title) = wanted[type] else { return path }
+        guard let found = Files.status(path), found.isKind(mode) else {
+            throw .volume(VolumeError("hostPath type check failed: \(path) is not a \(title)"))
+        }
+        return path
+    }
+
+    /// A directory of an NFS server, mounted by the machine's own program. One that is mounted already is not looked
+    /// at: the server may be away.
+    private func shared(
+        _ share: JSON, _ name: String, _ uid: String, options: [String] = []
+    ) async throws -> ReadyVolume {
+        let path = directory(uid, "nfs", name)
+        let isReadOnly = share["readOnly"]?.bool ?? false
+        let ready = ReadyVolume(path: path, isReadOnly: isReadOnly, isOwn: false)
+        if try Files.mountPoints(below: podDirectory(uid)).contains(path) { return ready }
+        try Files.makeDirectory(path, mode: 0o750)
+        let server = share["server"]?.string ?? ""
+        let place = (server.contains(":") ? "[\(server)]" : server) + ":" + (share["path"]?.string ?? "")
+        let all = options + (isReadOnly ? ["ro"] : [])
+        let call = ProgramRunner.Call(
+            ["mount", "-t", "nfs"] + (all.isEmpty ? [] : ["-o", all.joined(separator: ",")]) + ["--", place, path],
+            seconds: 110)
+        let outcome = try await programs.run(call)
+        guard outcome.status == 0 else {
+            throw VolumeError(
+                "mount failed: exit status \(outcome.status)\nMounting arguments: "
+                    + "\(call.arguments.dropFirst().joined(separator: " "))\nOutput: \(outcome.errors)")
+        }
+        return ready
+    }
+
+    /// Unmounts and removes everything of a pod but the record that it was here.
+    package func tearDown(uid: String) throws(FileError) {
+        guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
+        let base = podDirectory(uid)
+        guard Files.isDirectory(base) else { return }
+        for path in try Files.mountPoints(below: base).reversed() { try Files.unmount(path) }
+        for name in try Files.list(base) where name != PodRecords.fileName { try Files.removeTree(base + "/" + name) }
+    }
+
+    /// Removes the pod's directory, which `tearDown` has emptied.
+    package func forget(uid: String) throws(FileError) {
+        guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
+        try Files.removeTree(podDirectory(uid))
+    }
+}
+
+/// Either kind of failure of a host path.
+enum FileErrorOrVolumeError: Error, CustomStringConvertible {
+    case file(FileError)
+    case volume(VolumeError)
+    var description: String {
+        switch self {
+        case .file(let error): error.description
+        case .volume(let error): error.message
+        }
+    }
+}
