@@ -41,17 +41,10 @@ struct CommandHelp {
 
     var page: String {
         let commands = displayed.filter(\.subcommands.isEmpty)
-        let index = subcommands.compactMap { top in
-            commands.first { $0.words[1] == top.words[1] }.map {
-                "[\(top.words[1])](#\($0.words.joined(separator: "-")))"
-            }
-        }
         let head = """
             # Commands and flags
 
             This page is generated from the help texts by `make flags`. `tern COMMAND --help` says more.
-
-            \(index.joined(separator: ",\n"))
             """
         return ([head] + commands.map(\.section)).joined(separator: "\n\n") + "\n"
     }
