@@ -26,6 +26,7 @@ make_system() { # SYSTEM
 furnish() { # FOLDER: what an installer leaves, and the packages that tests install
   rm -f "$1/etc/machine-id" "$1/etc/resolv.conf" "$1/etc/apt/apt.conf.d/docker-clean"
   : >"$1/etc/machine-id"
+  echo force-unsafe-io >"$1/etc/dpkg/dpkg.cfg.d/test-machine"   # five machines install at once, on one disk
   cp /etc/resolv.conf "$1/etc/resolv.conf"
   chroot "$1" apt-get update && chroot "$1" apt-get install -y --download-only $packages || return 1
   echo "nameserver $router" >"$1/etc/resolv.conf"
