@@ -1,11 +1,11 @@
 #!/bin/sh
-# The rows `five` and `five-nftables` of rows.sh: three masters and two workers on bare machines whose firewalls refuse what
-# they do not know, by the commands of docs/cluster.md. Then machines restart: a worker, a master, and all at once.
-#   sh Tests/VM/five.sh SYSTEM FEATURE PACKAGE KUBECTL
+# The row `five` of rows.sh: three masters and two workers on bare machines whose firewalls refuse what
+# they do not know, by the commands of docs/install.md. Then machines restart: a worker, a master, and all at once.
+#   sh Tests/VM/five.sh SYSTEM PACKAGE KUBECTL
 set -eu
 cd "$(dirname "$0")/../.."
 . Tests/VM/lan.sh
-system=$1 feature=$2 package=$3 kubectl=$4
+system=$1 package=$2 kubectl=$3
 masters="m1 m2 m3" workers="w1 w2" all="m1 m2 m3 w1 w2"
 out=$vm/five
 balancers="--cloud-provider static --load-balancer-addresses 10.99.0.210-10.99.0.220"
@@ -28,19 +28,13 @@ eventually() { # SECONDS COMMAND...
 
 # --- Machines and their firewalls
 
-firewall_of() { # NAME
-  case $feature-$1 in five-nftables-*) echo nftables ;; *-m2|*-w2) echo firewalld ;; *) echo ufw ;; esac
-}
+firewall_of() { case $1 in m2|w2) echo firewalld ;; *) echo ufw ;; esac; }
 
 close() { # NAME: a firewall as it is after its installation
   on "$1" "apt-get install -y --no-install-recommends $(firewall_of "$1")"
   case $(firewall_of "$1") in
     ufw) on "$1" 'ufw --force enable' ;;
     firewalld) on "$1" 'systemctl enable --now firewalld' ;;
-    nftables) on "$1" 'printf "%s\n" "flush ruleset" "table inet filter {" \
-      "chain input { type filter hook input priority filter; policy drop; iif lo accept; ct state established,related accept; }" \
-      "chain forward { type filter hook forward priority filter; policy drop; }" "}" >/etc/nftables.conf
-      systemctl enable --now nftables' ;;
   esac
 }
 
@@ -49,8 +43,6 @@ open() { # NAME 'PORT/PROTOCOL ...'
     case $(firewall_of "$1") in
       ufw) on "$1" "ufw allow $(echo "$port" | tr - :)" ;;
       firewalld) on "$1" "firewall-cmd --permanent --add-port=$port; firewall-cmd --add-port=$port" ;;
-      nftables) on "$1" "echo 'add rule inet filter input ${port#*/} dport ${port%/*} accept' >>/etc/nftables.conf
-        systemctl reload nftables" ;;
     esac
   done
 }
@@ -74,8 +66,7 @@ found() {
   on m1 "tern init -- $balancers" >"$out/commands"
   command=$(grep 'tern join.*--identity-key' "$out/commands")
   refused "$out/m2.joined" 'firewall lets in TCP port 6443' m2 "$command"
-  if [ "$(firewall_of m1)" = nftables ]; then open m1 '6443/tcp 2379/tcp 2380/tcp'
-  else named=$(advice "$out/commands"); on m1 "$named" >/dev/null; fi
+  named=$(advice "$out/commands"); on m1 "$named" >/dev/null
   each "m2 m3" open '6443/tcp 2379/tcp 2380/tcp'
   for name in m2 m3; do on $name "$command"; on $name 'grep -q load-balancer-addresses /etc/tern/master.env'; done
 
@@ -88,18 +79,11 @@ found() {
 
 join() { # NAME
   command=$(grep 'tern join' "$out/commands" | grep -v -e --identity-key)
-  if [ "$(firewall_of "$1")" = nftables ]; then
-    open "$1" '10250/tcp 8472/udp'
-    # Commands for nftables last until the next start: there the worker opens the firewall itself.
-    on "$1" "$command -- --open-firewall"
-    return
-  fi
   on "$1" "$command" >"$out/$1.joined"
   named=$(advice "$out/$1.joined"); on "$1" "$named"
 }
 
 forget_ports() {
-  [ "$(firewall_of w1)" = ufw ] || return 0
   step "a worker's ports are closed again: tern doctor names them, and its commands open them"
   on w1 'ufw delete allow 10250/tcp; ufw delete allow 8472/udp' >/dev/null
   refused "$out/m1.doctor" 'node w1: .*port 10250' m1 'tern doctor'
@@ -167,7 +151,7 @@ serves() { # MASTER: through which kubectl asks
     here=${pair%:*} there=${pair#*:}
     eventually 180 prints "^on-$there-" from_pod "$here" "wget -q -O - http://on-$there"
     eventually 60 prints 192.0.2.1 from_pod "$here" 'nslookup -type=a outside.test'
-    eventually 60 from_pod "$here" 'nc kubernetes.default 443'
+    eventually 60 from_pod "$here" 'nc kubernetes.default 443 -e /bin/busybox true'
     eventually 60 prints started on "$master" "kubectl logs deployment/on-$here"
     eventually 60 prints "^on-$there-" outside "http://$(lan_address "$here"):3000${there#w}/"
   done

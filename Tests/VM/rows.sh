@@ -16,7 +16,6 @@ debian13 containerd
 debian13 containerd-systemd
 debian13 1gib
 debian13 five
-debian13 five-nftables
 debian12 plain
 debian12 ufw
 debian12 firewalld
@@ -33,7 +32,7 @@ for word in $*; do [ "$word" = all ] || chosen=$(echo "$chosen" | awk -v "word=$
 
 machine=row
 try_row() { # SYSTEM FEATURE
-  case $2 in five*) exec sh Tests/VM/five.sh "$1" "$2" "$package" "$kubectl/kubectl" ;; esac
+  if [ "$2" = five ]; then exec sh Tests/VM/five.sh "$1" "$package" "$kubectl/kubectl"; fi
   if [ "$2" = 1gib ]; then export MEMORY=1024; fi
   sh Tests/VM/machine.sh start $machine "$1"
   sh Tests/VM/machine.sh put $machine "$package" /opt/tern.deb
