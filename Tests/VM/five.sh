@@ -167,11 +167,13 @@ lose_power() { machine stop "$1"; }
 switch_on() { machine start "$1"; }
 
 restarts() {
-  for victim in $workers; do
-    step "the worker $victim is switched off in order, and on"
-    switch_off "$victim"; switch_on "$victim"
-    serves m2
-  done
+  # systemd waits 90 s for containers that ignore SIGTERM.
+  step "a worker is switched off in order"
+  switch_off w1
+  step "it is switched on; the other one loses its power, and starts again"
+  switch_on w1
+  lose_power w2; switch_on w2
+  serves m2
   step "the first master loses its power: the others take writes"
   lose_power m1
   eventually 30 on m2 'kubectl create configmap without-m1 --dry-run=client -o yaml | kubectl apply --request-timeout=5s -f -'
