@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball test test-vm test-install test-compose test-upgrade lint format sim chaos chaos-check bench fuzz
+.PHONY: help up down build install deb tarball test test-vm test-install test-compose test-upgrade lint format flags sim chaos chaos-check bench fuzz
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -13,8 +13,12 @@ SWIFT_FLAGS := -c release
 PREFIX ?= /usr/local
 DESTDIR ?=
 PROGRAM ?= .build/release/tern
+# The commit that the program reports. A tree without git can name it: make TERN_BUILD="COMMIT SECONDS archive".
+export TERN_BUILD := $(shell sh Sources/tern/Scripts/stamp.sh)
+# Installs missing headers. Where that fails, the compiler may still find them in another place.
+headers = { sh Sources/tern/Scripts/packages.sh compile || echo "building without these packages"; }
 # Quiet but for errors; what does not build is not run.
-quietly = @mkdir -p .build && { swift build $(SWIFT_FLAGS) $(1) > .build/make.log 2>&1 \
+quietly = @$(headers) && mkdir -p .build && { swift build $(SWIFT_FLAGS) $(1) > .build/make.log 2>&1 \
 	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
 
 # Packages are made from the release program, unless PROGRAM names another one.
@@ -29,7 +33,8 @@ up: ## build and start three masters and two workers on this machine; repeat to 
 down: ## remove the cluster and everything that it put on this machine
 	@sh Sources/tern/Scripts/down.sh
 
-build: ## build every program
+build: ## build every program; installs missing headers
+	@$(headers)
 	swift build $(SWIFT_FLAGS)
 
 install: ## install the built program with units and documents: PREFIX=/usr/local DESTDIR=
@@ -64,6 +69,10 @@ lint: ## check the format
 format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
 
+flags: ## write docs/flags.md from the help texts
+	$(call quietly,--build-tests)
+	UPDATE=1 swift test $(SWIFT_FLAGS) --skip-build --disable-testable-imports --filter 'HelpTests/.*the page of flags'
+
 sim: ## run the simulator: SEED=n COUNT=n WEATHER=name
 	$(call quietly,--product tern)
 	.build/release/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
@@ -80,7 +89,7 @@ chaos-check: ## plant known mistakes in a debug build: chaos must find each
 	swift build --product chaos
 	sh chaos/check.sh
 
-bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ..." or all, RUNS=n KILLS=n
+bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api or scale, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
 	@/usr/bin/python3 -c 'import grpc' 2>/dev/null || (echo "installing python3-grpcio" && apt-get install -y -q \
 		--no-install-recommends --no-remove python3-grpcio)
@@ -89,6 +98,16 @@ ifeq ($(WHAT),workers)
 else ifeq ($(WHAT),definitions)
 	$(call quietly,--product tern)
 	python3 bench/definitions.py .build/release/tern
+else ifeq ($(WHAT),api)
+	$(call quietly,--product tern)
+	$(call quietly,--product bench)
+	.build/release/bench api $(ROWS) --runs $(RUNS) --tern .build/release/tern $(addprefix --tern ,$(BESIDE)) \
+		$(addprefix --upstream ,$(UPSTREAM)) $(addprefix --url ,$(URL)) $(addprefix --ca ,$(CA)) \
+		$(addprefix --pid ,$(PIDS)) $(OPTIONS)
+else ifeq ($(WHAT),scale)
+	$(call quietly,--product tern)
+	$(call quietly,--product bench)
+	.build/release/bench scale $(addprefix --nodes ,$(NODES)) $(addprefix --pods ,$(PODS)) $(OPTIONS)
 else ifeq ($(WHAT),workloads)
 	@command -v etcd >/dev/null || (echo "installing etcd-server" && apt-get install -y -q \
 		--no-install-recommends --no-remove etcd-server)

@@ -6,8 +6,14 @@ import PackageDescription
 let strict: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-    .treatAllWarnings(as: .error)
+    .treatAllWarnings(as: .error),
+    // A backtrace needs lines; the places of variables, which optimized code seldom has, slow the build down.
+    .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))
 ]
+
+/// The commit of this build, which the Makefile exports. It comes from the environment because SwiftPM caches this
+/// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
+let stamp = (Context.environment["TERN_BUILD"] ?? "").filter { $0.isLetter || $0.isNumber || $0 == " " }
 
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let embedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
@@ -28,7 +34,7 @@ let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
 /// Folders of targets that have a README of their own (SwiftPM wants it named).
 let described: Set<String> = [
     "System", "Raft", "Net/NetGRPC", "Net/NetPKI", "Net/NetBalancer", "Net/NetHTTP", "Worker/CRI", "Worker/Pods",
-    "Worker/Kubelet", "Master/Controllers",
+    "Worker/NodeHost", "Worker/PodStorage", "Worker/Kubelet", "Master/Controllers",
     "Master/Objects", "Master/Kinds", "Master/Access", "Master/Admission", "Master/APIServer", "Master/Scheduler",
     "API/CEL"
 ]
@@ -40,18 +46,23 @@ func module(_ name: String, in folder: String, _ dependencies: [Target.Dependenc
         exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: strict)
 }
 
+/// Test targets that wait for servers instead of computing: optimizing them would only make the build longer.
+let unoptimized: Set<String> = [
+    "APIServerTests", "ClusterTests", "ControllersTests", "KVEtcdTests", "KVReplicaTests", "NetTests", "WorkerTests"
+]
+
 /// A test target at `Tests/<folder>`.
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: Bool = false) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, path: "Tests/\(name)",
         exclude: ["KVEtcdTests": ["Clients", "Transcripts"], "ClusterTests": ["Clients"]][name] ?? [],
-        swiftSettings: strict)
+        swiftSettings: strict + (unoptimized.contains(name) ? [.unsafeFlags(["-Onone"])] : []))
 }
 
 let package = Package(
     name: "tern",
     products: [
-        .executable(name: "tern", targets: ["tern"]),
+        .executable(name: "tern", targets: ["tern", "CBuildStamp"]),
         .executable(name: "chaos", targets: ["chaos"]),
         .executable(name: "bench", targets: ["bench"])
     ],
@@ -78,6 +89,11 @@ let package = Package(
             cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(name: "CSecretbox", path: "Sources/Master/CSecretbox", cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(name: "CDeflate", path: "Sources/Net/CDeflate", linkerSettings: [.linkedLibrary("z")]),
+        .systemLibrary(name: "CBuild", path: "Sources/CBuild/include"),
+        // Only the product names this target: a Swift target that depended on it would be rebuilt for each commit.
+        .target(
+            name: "CBuildStamp", path: "Sources/CBuild/stamp", publicHeadersPath: ".",
+            cSettings: [.define("TERN_BUILD", to: "\"\(stamp)\"")]),
         // System
         module("System", in: "System", ["CLinux"]),
         // Raft
@@ -148,10 +164,16 @@ let package = Package(
         module("CRI", in: "Worker/CRI", ["API", "NetGRPC", "Protobuf", nio, logging]),
         module("Pods", in: "Worker/Pods", ["CRI", "API", crypto]),
         module(
+            "NodeHost", in: "Worker/NodeHost",
+            ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux", nio, logging]),
+        module(
+            "PodStorage", in: "Worker/PodStorage",
+            ["NodeHost", "Pods", "CRI", "API", "NetGRPC", "NetPKI", "Protobuf", "System", "CLinux", nio, logging]),
+        module(
             "Kubelet", in: "Worker/Kubelet",
             [
-                "Pods", "CRI", "API", "APIClient", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI", "Protobuf", "Tracing",
-                "System", "CLinux", nio, http1, logging
+                "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
+                "Protobuf", "Tracing", "System", nio, http1, logging
             ]),
         module("Proxy", in: "Worker/Proxy", ["API", "CLinux", "Network", logging]),
         module("Network", in: "Worker/Network", ["API", "CLinux", logging]),
@@ -159,8 +181,9 @@ let package = Package(
         module(
             "Worker", in: "Worker/Worker",
             [
-                "API", "APIClient", "ProcessLog", "Kubelet", "Pods", "CRI", "Proxy", "Network", "DNSServer", "NetHTTP",
-                "NetBalancer", "NetPKI", "Tracing", "System", "CLinux", nio, posix, http1, crypto, logging
+                "API", "APIClient", "ProcessLog", "Kubelet", "NodeHost", "Pods", "CRI", "Proxy", "Network",
+                "DNSServer", "NetHTTP", "NetBalancer", "NetPKI", "Tracing", "System", "CLinux", nio, posix,
+                http1, crypto, logging
             ]),
         // The executable
         .executableTarget(
@@ -169,8 +192,8 @@ let package = Package(
                 "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
                 "KVReplica", "KVEtcd", "KVGateway", "KVCore",
                 "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux", "Simulation",
-                "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", arguments, crypto, logging,
-                nio, posix
+                "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
+                logging, nio, posix
             ],
             path: "Sources/tern", exclude: ["README.md", "Scripts"], swiftSettings: strict,
             linkerSettings: [
@@ -199,7 +222,7 @@ let package = Package(
             ]),
         // Bench
         .executableTarget(
-            name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix],
+            name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix, ssl],
             path: "bench/bench",
             swiftSettings: strict,
             linkerSettings: [
@@ -234,7 +257,7 @@ let package = Package(
             "NetTests",
             [
                 "TestSupport", "NetHTTP", "NetGRPC", "NetDNS", "NetBalancer", "NetPKI", "NetPlaces", "Protobuf", nio,
-                posix, http1, ssl, logging
+                embedded, posix, http1, ssl, logging
             ]),
         tests(
             "APIServerTests",
@@ -254,9 +277,8 @@ let package = Package(
         tests(
             "WorkerTests",
             [
-                "TestDisk", "TestSupport", "Kubelet", "Pods", "CRI", "Proxy", "Network", "DNSServer", "Worker", "API",
-                "NetDNS",
-                "NetGRPC", "NetHTTP", "Scheduler", "System",
+                "TestDisk", "TestSupport", "Kubelet", "PodStorage", "NodeHost", "Pods", "CRI", "Proxy", "Network",
+                "DNSServer", "Worker", "API", "NetDNS", "NetGRPC", "NetHTTP", "Scheduler", "System",
                 "NetPKI", "NetBalancer", "NetPlaces", "Protobuf", "Tracing", "CLinux", nio, posix, logging
             ]),
         tests("ChaosTests", ["ChaosCore"]),

@@ -115,8 +115,8 @@ package final class Overlay {
         return made
     }
 
-    /// Makes the kernel have exactly these peers; `nodes` must be the complete list. What a peer keeps when it gets
-    /// another address or a second range is not touched.
+    /// Makes the kernel have exactly these peers; `nodes` must be the complete list. When a peer gets another
+    /// address or a second range, its other entries stay untouched.
     package func reconcile(_ nodes: [OverlayPeer]) throws(NetlinkError) {
         let before = current
         let change = OverlayChange.plan(
@@ -141,7 +141,7 @@ package final class Overlay {
         current = wanted
     }
 
-    /// What `restore` found.
+    /// The result of `restore`.
     package enum Loss: Sendable {
         /// Nothing that matters was lost.
         case whole
@@ -187,6 +187,17 @@ package final class Overlay {
                 try links.removeRoute(route)
             }
         }
+    }
+
+    /// The pod ranges of the nodes to which this machine's tunnel leads, each with the address of that node's end.
+    package static func tunnelEnds() throws(NetlinkError) -> [(pods: CIDR, gateway: IPAddress)] {
+        let links = try Links()
+        guard let index = links.index(of: device) else { return [] }
+        let origin = UInt8(RTPROT_STATIC)
+        // One tunnel carries both families.
+        var routes = try links.routes(.v4, origin: origin).filter { $0.device == index }
+        if routes.isEmpty { routes = try links.routes(.v6, origin: origin).filter { $0.device == index } }
+        return routes.map { ($0.destination, $0.gateway) }
     }
 
     private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeOrigin }

@@ -14,6 +14,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Network
+import NodeHost
 import Pods
 import ProcessLog
 import Proxy
@@ -215,6 +216,7 @@ package final class WorkerNode: Sendable {
         let addresses = configuration.network
         var settings = KubeletConfiguration(
             nodeName: configuration.name, nodeIPs: addresses.nodeAddresses.map(\.description))
+        settings.build = configuration.build
         settings.listenHost = addresses.everyAddress
         settings.runtimeEndpoint = endpoint
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)

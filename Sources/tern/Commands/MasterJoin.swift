@@ -39,7 +39,7 @@ struct MasterJoin {
         if let earlier, try progress.stage == .joined, isOwn(earlier) { return try await start(earlier) }
         guard earlier == nil || replaces else {
             throw CommandFailure(
-                "this machine is a master already. One that shall join anew: stop it, then repeat with --replace")
+                "this machine is a master already. To join again, stop it and repeat with --replace")
         }
         guard replaces || !Files.exists("\(store)/state.sqlite") else {
             throw CommandFailure("\(store) has data already: repeat with --replace to set them aside")
@@ -210,10 +210,12 @@ struct MasterJoin {
                 return
             } catch let error as CommandFailure { last = "\(host): \(error)" }
         }
-        throw CommandFailure("the masters do not \(what): \(last)")
+        let advice = last.lowercased().contains("connect") ? ". Their firewalls must let in TCP port 2379" : ""
+        throw CommandFailure("the masters do not \(what): \(last)\(advice)")
     }
 
     private func start(_ settings: ServiceFlags) async throws {
+        MachineFirewall.tellPorts(settings)
         let isStarted = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
         let port = settings["--secure-port"] ?? "6443"
         let access = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()
