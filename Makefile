@@ -30,7 +30,7 @@ help: ## list the targets
 up: ## build and start three masters and two workers on this machine; repeat to repair
 	@sh Sources/tern/Scripts/up.sh
 
-down: ## remove the cluster and everything that it put on this machine
+down: ## remove the cluster and its data; installed packages stay
 	@sh Sources/tern/Scripts/down.sh
 
 build: ## build every program; installs missing headers

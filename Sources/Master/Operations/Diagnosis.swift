@@ -192,7 +192,7 @@ package enum Diagnosis {
         let days = Int((end - now) / day)
         if isAuthority {
             guard Double(days) < authorityDaysMin else { return Finding(subject) }
-            return Finding(subject, "it ends in \(days) days", remedy: "plan a new cluster identity: docs/keys.md")
+            return Finding(subject, "it ends in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
         }
         guard days < 0 else { return Finding(subject) }
         return Finding(

@@ -11,7 +11,7 @@ version=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9][0-9.]*
 case $version in 6.[2-9]*|6.[1-9][0-9]*|[7-9].*) ;; *) fail "Swift 6.2 or later is needed; found $version" ;; esac
 built=no; [ -x .build/release/tern ] && built=yes
 if [ $built = no ]; then
-  stage "Swift $version found. The first build takes about 10 minutes on 2 cores and 2 GB of disk; later ones seconds."
+  stage "Swift $version found. The first build takes about half an hour on 2 cores and 2 GB of disk; later ones seconds."
 else stage "Swift $version found."; fi
 
 sudo=
