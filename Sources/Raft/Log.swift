@@ -92,7 +92,7 @@ extension Log {
         base = EntryID(index: index, term: term)
     }
 
-    /// Begins anew after a snapshot that is not durable yet.
+    /// Begins again after a snapshot that is not durable yet.
     mutating func reset(to snapshot: EntryID) {
         self = Log(base: snapshot, entries: [])
     }

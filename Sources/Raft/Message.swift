@@ -57,7 +57,7 @@ package struct Message: Hashable, Sendable {
         package var index: LogIndex
         /// Where the leader may look next: the last place where the logs can still agree.
         package var rejection: EntryID?
-        /// The sender's log was damaged and is being fetched anew: its acknowledgements do not count yet.
+        /// The sender's log was damaged and is being fetched again: its acknowledgements do not count yet.
         package var isAmnesiac: Bool
         package init(index: LogIndex, rejection: EntryID? = nil, isAmnesiac: Bool = false) {
             self.index = index

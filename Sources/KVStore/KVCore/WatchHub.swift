@@ -15,11 +15,11 @@ package enum WatchDelivery: Hashable, Sendable {
     case events(revision: Revision, [KVEvent])
     /// Nothing at or below this revision will come any more.
     case progress(Revision)
-    /// The watch ended: history below this revision is gone. Read anew.
+    /// The watch ended: history below this revision is gone. Read again.
     case compacted(Revision)
     /// The watch ended before it began: there are too many.
     case tooMany
-    /// The watch ended: the state was replaced by a snapshot. Read anew.
+    /// The watch ended: the state was replaced by a snapshot. Read again.
     case reset
     /// The watch ended, or never began, for a reason outside the stored data.
     case ended(WatchEnd)

@@ -25,7 +25,7 @@ package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
 /// Unchecked: SQLite does not guard this connection; its owner uses it from one thread at a time, under a lock of its
 /// own.
 final class Database: @unchecked Sendable {
-    /// A longer WAL is cut to this when it begins anew after a checkpoint.
+    /// A longer WAL is cut to this when it begins again after a checkpoint.
     static let walBytesKept = 32 << 20
     enum Durability: String { case full = "FULL", normal = "NORMAL" }
     private let handle: OpaquePointer

@@ -306,7 +306,7 @@ extension LogStore {
     }
 
     /// Combines log and state into the data from which Raft goes on. A state ahead of the log, or of another history,
-    /// is an installed snapshot: the log begins anew after it.
+    /// is an installed snapshot: the log begins again after it.
     package func restored(
         _ found: Found, applied: EntryID, configuration: Configuration
     ) throws(DiskError) -> Restored {

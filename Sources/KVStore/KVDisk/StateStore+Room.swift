@@ -18,7 +18,7 @@ extension StateStore {
     }
 
     /// `wait` is asked before each further try; if it returns false, the error is thrown. The WAL itself may have
-    /// filled the disk: after a checkpoint the next transaction begins it anew. But a checkpoint without room writes
+    /// filled the disk: after a checkpoint the next transaction begins it again. But a checkpoint without room writes
     /// pages in vain, so it is not tried each time.
     package func write(_ changes: StateChanges, wait: () -> Bool) throws(DiskError) {
         var failures = 0

@@ -14,7 +14,7 @@ final class EtcdWatchStream: Sendable {
     static let watchesMax = 10_000
     private static let progressPause = TimeAmount.seconds(1)
 
-    /// Identifies one watch of a stream for good: its ID may be used again after its end.
+    /// Identifies one watch of a stream uniquely; the watch's ID may be reused after its end.
     private struct Ticket: Sendable {
         var id: Int64
         var serial: UInt64

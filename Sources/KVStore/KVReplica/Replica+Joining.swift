@@ -1,6 +1,6 @@
-// A member's first steps once it runs: it enters its name and client addresses into the directory, and one that was
-// added as a temporary learner asks for promotion when it has caught up. A witness enters nothing: it cannot write, and
-// serves no clients.
+// A member's first steps once it runs: it publishes its name and client URLs in the directory (the replicated list of
+// members). A temporary learner also asks for promotion when it has caught up. A witness publishes nothing: it cannot
+// write, and serves no clients.
 import KVCore
 import Logging
 import Raft
@@ -15,16 +15,16 @@ extension Replica {
         }
     }
 
-    /// True once this member knows its present entry in the directory: an update from older data would undo what others
-    /// changed meanwhile. A witness enters nothing.
+    /// True once this member has applied all committed entries. An update that is based on an older directory would
+    /// undo the changes of other members. Always true for a witness, which updates nothing.
     private func isUpToDate() async -> Bool {
         guard !configuration.raft.isWitness else { return true }
         do throws(ProposeError) { try await barrier() } catch { return false }
         return true
     }
 
-    /// This member's entry in the directory. nil: it has none yet, and the leader that enters it would overwrite an
-    /// update made now.
+    /// This member's entry in the directory. nil until the leader has written it; that write would overwrite an earlier
+    /// update.
     private func entered() async -> Member? {
         let id = configuration.id
         guard !configuration.raft.isWitness else { return await directory().first { $0.id == id } }
@@ -46,7 +46,7 @@ extension Replica {
                 try await updateMember(told)
             }
             if here.role == .learner, !here.staysLearner { try await promoteMember(configuration.id) }
-            // The promotion has already removed them, if the leader runs this version or a later one.
+            // Removes this member's earlier IDs. Only a leader of an older version leaves them after the promotion.
             let id = configuration.id
             for replaced in await loop.call(orElse: [], { $0.core.replaced(by: id) }) {
                 try await removeMember(replaced)

@@ -1,4 +1,4 @@
-// Calls back repeatedly on an event loop; each wait is asked for anew. A replaced task may still run if the loop had
+// Calls back repeatedly on an event loop; each wait is asked for again. A replaced task may still run if the loop had
 // already chosen it, and must not start a second chain: so each task has a number.
 import NIOCore
 

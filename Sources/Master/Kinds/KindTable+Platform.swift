@@ -1,4 +1,5 @@
-// The kinds of storage, networks, limits, flow control and devices: the platform below the workloads.
+// The kinds of storage, networks, limits, certificates, runtimes, flow control and devices: the platform below the
+// workloads.
 import API
 
 extension KindTable {

@@ -1,5 +1,5 @@
-// Namespaces: they begin Active with the finalizer `kubernetes`, and go only when `namespaces/finalize` has taken it
-// away.
+// Namespaces: they begin Active with the finalizer `kubernetes`, and are deleted only after `namespaces/finalize` has
+// removed it.
 import API
 import Objects
 

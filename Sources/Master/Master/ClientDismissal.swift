@@ -1,6 +1,6 @@
-// Sends clients away from a master that hears no leader: their connections end in order, so that a balancer leads the
-// next ones to a master that can serve them. A master cannot know whether another one has a leader. So it repeats this
-// ever more rarely: if none has, clients come back and are told.
+// Sends clients away from a master that hears no leader: their connections end gracefully, so that a balancer routes
+// the next ones to a master that can serve them. A master cannot know whether another one has a leader. So it repeats
+// this at growing intervals. If no master has a leader, clients reconnect and get 503.
 import KVCore
 import KVReplica
 import Logging

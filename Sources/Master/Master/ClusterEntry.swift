@@ -80,7 +80,7 @@ struct ClusterEntry: Sendable {
             PeerAddress(id: $0.id, name: $0.name, host: $0.host, port: $0.port)
         }
         let own = PeerAddress(id: number, name: me.name, host: me.host, port: me.port)
-        // The members to connect to until the store has its own list; the record is written anew when this master is a
+        // The members to connect to until the store has its own list; the record is written again when this master is a
         // member.
         try ClusterRecord(cluster: directory.cluster, members: members + [own])
             .write(configuration.identityDirectory)

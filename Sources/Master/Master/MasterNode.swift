@@ -1,5 +1,5 @@
-// One master: the replica, the API server over it, and the loops that act where the leader is. Starts them in order and
-// stops them in the reverse order; leadership is handed over before anything ends.
+// One master: the replica, the API server over it, and the loops that run only on the leader. Starts the replica first
+// and stops it last. A leader hands leadership over before it closes its listeners.
 import API
 import APIClient
 import APIServer
@@ -33,7 +33,7 @@ package final class MasterNode: Sendable {
     private let etcd: EtcdServer?
     private let metrics: MetricsRegistry
     private let group: any EventLoopGroup
-    /// For monitoring.
+    /// The servers for health and metrics of the scheduler and the controller manager.
     private let components = Mutex<[HTTPServer]>([])
     private let duties: Duties
     private let record: ClusterRecordKeeper
@@ -48,9 +48,9 @@ package final class MasterNode: Sendable {
     private let api: RESTClient
     private let logger: Logger
 
-    /// Makes a master that belongs to its cluster. One whose store is empty although its cluster exists joins first,
-    /// which takes until a majority of the others has its data. Meanwhile it answers on the API's port and serves
-    /// nothing; `waits` is called when no other master lets it join yet.
+    /// Creates the master. If its store is empty although its cluster exists, it first joins that cluster, which needs
+    /// a majority of masters with data. Meanwhile the API port answers health checks and refuses other requests with
+    /// 503. `waits` is called when an attempt to join fails for a new reason.
     package static func enter(
         _ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger, waits: () -> Void = {}
     ) async throws -> MasterNode {
@@ -136,7 +136,7 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Opens the replica, then the API; returns when requests are taken.
+    /// Opens the replica, then the API; returns when the API accepts requests.
     package func start() async throws {
         try await replica.start()
         await encryption?.start()
@@ -193,10 +193,10 @@ package final class MasterNode: Sendable {
         await replica.stop()
     }
 
-    /// Takes other outside issuers of tokens from now on.
+    /// Replaces the OpenID Connect issuers.
     package func replaceIssuers(_ issuers: [IssuerRules]) { outsideTokens.replace(issuers) }
 
-    /// Takes other authorizers from now on, if the first ones came from a file.
+    /// Replaces the authorizers. Called when their configuration file changes.
     package func replaceAuthorizers(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
         authorizers?.replace(settings, servers: servers)
     }
@@ -238,7 +238,7 @@ package final class MasterNode: Sendable {
                 logger.warning("the cluster is not recorded: \(error)")
             }
         }
-        // A master that was refused joins at its next start.
+        // With this record, a master that the others refused as a founder joins at its next start.
         (result.willFound, result.wasRefused) = (record, record)
         return result
     }

@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Pods that have failed for good are their owners' concern.
+    /// Pods that have failed permanently are their owners' concern.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

@@ -149,7 +149,7 @@ package struct BackendTable: Sendable {
     /// closed.
     package mutating func probed(_ answers: [Backend: BackendHealth]) -> [Backend] {
         for (backend, health) in answers {
-            // Half of those that ended count on, and none of a backend that begins anew.
+            // Half of those that ended count on, and none of a backend that begins again.
             let ended = rows[backend]?.state == .active ? (rows[backend]?.ended ?? 0) / 2 : 0
             rows[backend]?.ended = ended
             if health != .failed {

@@ -1,16 +1,16 @@
-// The places for the connections of one listener. Other hosts share theirs, so that none can take those of all others;
-// the listener's own machine has places of its own, which no other host can take. Safe from any thread.
+// Limits the open connections of one listener; each connection holds one place. Remote hosts share a pool of places,
+// and no single host can exhaust it. Local processes have a separate pool. Thread-safe.
 import NIOCore
 import Synchronization
 
 package final class ConnectionPlaces: Sendable {
-    /// The end of a connection that took a place.
+    /// The origin of a connection.
     package enum Client: Hashable, Sendable {
         /// A process of this machine.
         case local
         case host(String)
 
-        /// Addresses that belong to this machine: loopback, and the one that the client connected to.
+        /// A client is local if it uses a Unix socket, a loopback address, or the address that it connected to.
         package init(remote: SocketAddress?, local: SocketAddress?) {
             guard let host = Self.plain(remote) else {
                 self = .local
@@ -19,7 +19,7 @@ package final class ConnectionPlaces: Sendable {
             self = host.hasPrefix("127.") || host == "::1" || host == Self.plain(local) ? .local : .host(host)
         }
 
-        /// nil: a Unix socket.
+        /// The IP address, without the prefix of an IPv4-mapped one. nil: a Unix socket.
         private static func plain(_ address: SocketAddress?) -> String? {
             guard let host = address?.ipAddress else { return nil }
             return host.hasPrefix("::ffff:") && host.contains(".") ? String(host.dropFirst(7)) : host
@@ -37,7 +37,8 @@ package final class ConnectionPlaces: Sendable {
     private let localMax: Int
     private let state: Mutex<State>
 
-    /// `hosts`: places of all other hosts; a single one gets half of them. `local`: those of this machine.
+    /// `hosts`: the limit for all remote hosts together; one host gets at most half. `local`: the limit for this
+    /// machine.
     package init(hosts: Int, local: Int) {
         localMax = local
         state = Mutex(State(hosts: FairPlaces(hosts)))
@@ -47,7 +48,7 @@ package final class ConnectionPlaces: Sendable {
     package convenience init(_ most: Int) { self.init(hosts: 2 * most, local: most) }
 
     /// Takes a place until the connection is closed. False: its client has none left. `report` gets the client's
-    /// address for the first refusal of a while.
+    /// address on a refusal, at most once per `reportInterval`.
     package func admit(_ channel: any Channel, report: (String) -> Void = { _ in }) -> Bool {
         let client = Client(remote: channel.remoteAddress, local: channel.localAddress)
         guard reserve(client) else {

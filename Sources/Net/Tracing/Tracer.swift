@@ -46,7 +46,7 @@ package final class Tracer: Sendable {
         var spans: [Span] = []
         var sent = 0
         var dropped = 0
-        /// The last answer, when it was a refusal for good.
+        /// The last answer, when it was a permanent refusal.
         var refusal: Int?
     }
 

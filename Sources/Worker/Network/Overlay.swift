@@ -146,7 +146,7 @@ package final class Overlay {
         /// Nothing that matters was lost.
         case whole
         case restored
-        /// The device itself is another one or gone: the overlay has to be made anew.
+        /// The device itself is another one or gone: the overlay has to be recreated.
         case gone
     }
 

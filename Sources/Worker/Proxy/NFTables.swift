@@ -1,10 +1,10 @@
-// libnftables in the process (loaded at run time, so that masters do not need it): one script is one atomic
+// Calls libnftables, which is loaded at run time so that masters do not need it. One script is one atomic
 // transaction. Not thread-safe: its owner serialises the calls.
 import API
 import Glibc
 import Network
 
-/// The reason why the kernel refused a script.
+/// The library cannot be loaded, or the kernel refused a script.
 package enum NFTablesError: Error, Sendable, Hashable, CustomStringConvertible {
     case libraryMissing(String)
     case refused(String)
@@ -62,7 +62,7 @@ package final class NFTables {
         return printed
     }
 
-    /// Removes tables; those that are not there are fine.
+    /// Removes tables; skips those that do not exist.
     package func remove(_ tables: [String], _ families: [IPFamily]) throws {
         let socket = try NetfilterSocket()
         for family in families {

@@ -123,7 +123,7 @@ package final class NetworkAgent: Sendable {
         let present = self.ranges
         if !present.isEmpty, present != ranges {
             do { overlay = try begin(present) } catch {
-                // The set-up is uncertain now: it is done anew, also for the former ranges.
+                // The set-up is uncertain now: it is done again, also for the former ranges.
                 ranges = []
                 failure.withLock { $0 = "\(error)" }
                 throw error
@@ -137,7 +137,7 @@ package final class NetworkAgent: Sendable {
         try outcome.get()
     }
 
-    /// Restores what has vanished. True when the overlay has to be made anew.
+    /// Restores what has vanished. True when the overlay has to be recreated.
     private func isGone(_ overlay: Overlay?) -> Bool {
         let isLost = isDamaged.withLock { damaged in
             defer { damaged = false }

@@ -1,5 +1,5 @@
 // `tern join`: makes this machine a worker or a further master of a cluster, with the command that a master printed. It
-// trusts the first answer only if the hash of its authority is the one in that command.
+// trusts the masters only if the hash of their certificate authority equals `--ca-hash`.
 import API
 import APIClient
 import ArgumentParser
@@ -68,7 +68,7 @@ struct JoinCommand: AsyncParsableCommand {
         }
     }
 
-    /// The token, and a master's key.
+    /// The token and, for a master, the identity key.
     private func secrets() throws -> (token: String, key: String?) {
         let secrets = try JoinSecrets(
             token: token, tokenFile: tokenFile, identityKey: identityKey, identityKeyFile: identityKeyFile,
@@ -129,8 +129,8 @@ struct JoinCommand: AsyncParsableCommand {
         try start(settings, isNew: isExpired)
     }
 
-    /// A join that was interrupted goes on, and a repeated one changes nothing. Throws when the settings are of another
-    /// join.
+    /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join
+    /// passes this check.
     private func check(_ present: ServiceFlags, _ join: NodeJoin, _ directory: String) throws {
         guard present["--name"] == join.node, present.contains(flags), try join.isOfThisCluster() else {
             throw CommandFailure(
@@ -140,7 +140,8 @@ struct JoinCommand: AsyncParsableCommand {
         }
     }
 
-    /// The worker on a master gets its certificate from the master's authority: no token is worth a master's name.
+    /// Issues the certificate of a worker on a master from the local authority. The masters refuse a join token for a
+    /// master's name.
     private func takeCertificate(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
         guard try NodeJoin.pinned(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
             throw CommandFailure("this machine is a master of another cluster")
@@ -169,14 +170,14 @@ struct JoinCommand: AsyncParsableCommand {
         let cluster = ClusterSettings(try JSON.parse(Array(answer.body.readableBytesView)))
         let masters = cluster.masters.isEmpty ? join.servers.map(\.description) : cluster.masters
         var own = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
-        // Without the operator's word the worker finds its address at each start; a master's stays.
+        // Without `--advertise-address` the worker detects its address at each start, except on a master.
         if try advertiseAddress != nil || machine.settings(.master) != nil { own += ["--node-ip", join.address] }
         let settings = ServiceFlags(.worker, flags: try WorkerService.flags(own, cluster, flags))
         try machine.write(settings)
         return settings
     }
 
-    /// `isNew`: a worker that runs does not know its files.
+    /// `isNew`: the certificates were replaced, so a running worker must restart to read them.
     private func start(_ settings: ServiceFlags, isNew: Bool) throws {
         if try isNew ? machine.run(.worker) : machine.runUnlessActive(.worker) {
             try machine.requireStarted(.worker)

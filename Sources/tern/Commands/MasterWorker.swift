@@ -33,7 +33,7 @@ struct MasterWorker {
     /// Starts the worker, and again when it has ended, until the task is cancelled.
     func keepRunning() async { await process.keepRunning() }
 
-    /// Ends the worker in order; containers go on.
+    /// Stops the worker gracefully; containers keep running.
     func stop() async { await process.stop() }
 }
 

@@ -1,4 +1,4 @@
-// `tern member recover`: makes a new cluster of one remaining member when the majority is lost for good. It prints
+// `tern member recover`: makes a new cluster of one remaining member when the majority is lost permanently. It prints
 // which writes can be lost, and changes nothing without `--accept-data-loss`.
 import API
 import ArgumentParser

@@ -1,4 +1,4 @@
-// `tern restart`: ends the program of a host of the development cluster in order, as `systemctl restart` does on a
+// `tern restart`: stops the program of a host of the development cluster gracefully, as `systemctl restart` does on a
 // machine of its own. The host's pid 1 starts it again, with whatever program its file contains by then.
 import API
 import APIClient

@@ -162,7 +162,7 @@ struct Cluster {
 
     // MARK: - Files for the person at the machine
 
-    /// Makes the files anew that the cluster's authority signed.
+    /// Reissues the files that the cluster's authority signed.
     func renewClientFiles() throws {
         let files = AdministratorFiles(layout)
         for path in [files.certificate, files.key, layout.kubeconfig] { unlink(path) }

@@ -65,7 +65,7 @@ struct HostProcess {
         unlink(layout.pidFile(host.name))
     }
 
-    /// Asks the host to end in order, and ends it after `graceSeconds`.
+    /// Asks the host to stop gracefully, and kills it after `graceSeconds`.
     func stop(graceSeconds: Int) {
         if let initPid { Glibc.kill(initPid, SIGTERM) }
         let deadline = monotonicMilliseconds() + graceSeconds * 1000

@@ -1,5 +1,5 @@
 // The network of the development cluster: a bridge in a namespace of its own, and a veth from it to each host's
-// namespace. Nothing is made in the root namespace. Every step may be repeated, also after it was broken off: what
+// namespace. Nothing is made in the root namespace. Every step may be repeated, also after it was interrupted: what
 // exists is kept, and no step concludes from an earlier one's result that it was done.
 import Glibc
 import Worker
@@ -66,7 +66,7 @@ struct Switch {
 
     private func addNamespace(_ name: String) throws {
         let path = layout.namespacePath(name)
-        // `ip` makes the file, then mounts the namespace on it: a file alone is left from a call that was broken off.
+        // `ip` makes the file, then mounts the namespace on it: a file alone is left from a call that was interrupted.
         // The kernel refuses to remove one that has its mount.
         unlink(path)
         if !Files.exists(path) { try Subprocess.run(["ip", "netns", "add", name]) }

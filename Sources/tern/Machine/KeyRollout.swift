@@ -49,7 +49,7 @@ struct KeyRollout {
 
     func close() async { await access.client.shutdown() }
 
-    /// Makes the administrators' files of this machine anew, which the cluster's authority signs.
+    /// Reissues the administrators' files of this machine, which the cluster's authority signs.
     func renewFiles(_ key: ClusterKey) throws {
         if isLocal && key == .cluster { try Administrator.renewFiles(directory) }
     }

@@ -1,4 +1,4 @@
-// Starts the program of this process anew, with the same arguments, after it has ended in order. It works with and
+// Restarts the program of this process with the same arguments, after a graceful shutdown. It works with and
 // without a supervisor, which sees one process. A program that was replaced since then starts in its new version.
 import Glibc
 import Synchronization

@@ -1,5 +1,5 @@
 // Events as control loops and the kubelet record them: one object a fact, repeated facts counted up instead of written
-// anew. A failure never reaches the caller: an event that cannot be written is dropped, and the queue is bounded.
+// again. A failure never reaches the caller: an event that cannot be written is dropped, and the queue is bounded.
 
 import Synchronization
 

@@ -1,6 +1,6 @@
 // Follows a collection of the API and keeps no copy of it: a list, then a watch from the list's revision. A watch that
-// ends goes on where it was; when the history is gone, everything is listed anew, with back-off. The news come in order,
-// one at a time, and none is left out.
+// ends goes on where it was; when the history is gone, everything is listed again, with back-off. The news come in
+// order, one at a time, and none is left out.
 
 /// The collection that a follower or an informer follows.
 package struct InformerScope: Sendable, Hashable {

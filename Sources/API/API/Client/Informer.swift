@@ -72,7 +72,7 @@ package final class Informer<Value: Sendable>: Sendable {
         }
     }
 
-    /// Ends for good. The local copy stays as it is.
+    /// Stops permanently. The local copy stays as it is.
     package func stop() {
         let (task, waiters) = state.withLock { state in
             let waiters = state.syncWaiters
@@ -111,7 +111,7 @@ package final class Informer<Value: Sendable>: Sendable {
     }
     /// The revision that the local copy shows.
     package var resourceVersion: String { state.withLock { $0.resourceVersion } }
-    /// How often it had to list anew after the first list; for metrics and tests.
+    /// How often it had to list again after the first list; for metrics and tests.
     package var relists: Int { state.withLock { max(0, $0.lists - 1) } }
 
     /// The key of an object.

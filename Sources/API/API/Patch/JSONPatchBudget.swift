@@ -54,7 +54,7 @@ struct JSONPatchBudget {
     }
 
     /// `bound` computes an upper limit of the new depth from the old one. After many moves the limit may be above the
-    /// real depth: then the whole tree is measured anew.
+    /// real depth: then the whole tree is measured again.
     private mutating func raise(_ tree: JSON, _ bound: (Int) -> Int) throws(StatusError) {
         var next = bound(depth)
         if next > JSON.depthMax {

@@ -1,8 +1,8 @@
 // The convention between the controller that attaches volumes of CSI drivers and the kubelets that mount them. Both
 // write into the status of the Node: the controller which volumes are attached, the kubelet which volumes it uses. The
-// kubelet mounts a volume only after it has written the one and then read the other. The controller takes a volume from
-// its list only by a write that fails when the Node has changed. So no volume is detached while a pod has it mounted.
-// Names are upstream's: drivers and tools compute them too.
+// kubelet mounts a volume only after it has added it to `volumesInUse` and then found it in `volumesAttached`. The
+// controller removes a volume from `volumesAttached` only by a write that fails when the Node has changed. So no volume
+// is detached while a pod has it mounted. The names are those of Kubernetes: drivers and tools compute them too.
 
 package enum AttachedVolume {
     package static let attachments = GroupVersionResource("storage.k8s.io", "v1", "volumeattachments")

@@ -1,5 +1,5 @@
 // How much an object takes of the resources that quotas name. The API server adds it up when objects are created, the
-// quota controller when it counts anew: both must agree. Pure.
+// quota controller when it counts again: both must agree. Pure.
 
 /// The usage of one object, by the names of quotas: `pods`, `requests.cpu`, `count/secrets`.
 package enum QuotaUsage {

@@ -1,5 +1,5 @@
-// The typed variables of admission policies and match conditions: the request and its namespace. The fields are
-// upstream's. `uid` and `object` of the admission request are missing on purpose: expressions have them elsewhere.
+// The typed variables of admission policies and match conditions: the request and its namespace. The fields are those
+// of Kubernetes, whose `request` also lacks `uid` and `object`; `object` is a variable of its own.
 import API
 
 extension CELSchema {

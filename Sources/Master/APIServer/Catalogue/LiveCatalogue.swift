@@ -1,7 +1,8 @@
-// The current catalogue, and the callbacks for its changes. Routing, discovery, OpenAPI, watches, metrics, garbage
-// collection and namespace deletion read the kinds here and keep no list of their own. Definitions come from the stream
-// of applied changes: the replica's thread only records that some have changed, and the next reader of the catalogue
-// loads them. So a master always serves all definitions that it has applied.
+// The current catalogue (the kinds that this master serves), and the callbacks for its changes. Routing, discovery,
+// OpenAPI, watches, metrics, garbage collection and namespace deletion read the kinds here and keep no list of their
+// own. CustomResourceDefinitions come from the stream of applied changes: the replica's thread only records that some
+// have changed, and the next reader of the catalogue loads them. So a master always serves all definitions that it has
+// applied.
 import API
 import KVCore
 import KVReplica
@@ -76,7 +77,7 @@ package final class LiveCatalogue: Sendable {
         for follower in followers { follower() }
     }
 
-    /// Replaces the versions that other servers answer.
+    /// Replaces the API versions that aggregated servers serve.
     func replace(remote: [RemoteVersion]) {
         let followers = making.withLock { making -> [@Sendable () -> Void] in
             let isNew = known.withLock { known in
@@ -89,7 +90,7 @@ package final class LiveCatalogue: Sendable {
         for follower in followers { follower() }
     }
 
-    /// `GROUP/VERSION` of all that is built in.
+    /// `GROUP/VERSION` of all built-in kinds.
     var builtInVersions: Set<String> {
         making.withLock { Set($0.builtIn.served.map { "\($0.group)/\($0.version)" }) }
     }

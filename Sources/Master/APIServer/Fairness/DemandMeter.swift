@@ -27,7 +27,7 @@ struct DemandMeter: Sendable {
         squares += elapsed * Double(value) * Double(value)
     }
 
-    /// Ends a measuring period and begins the next.
+    /// Passes the statistics of the current period to `demand`, and begins the next period.
     mutating func take(into demand: inout SeatDemand, now: Double) {
         count(now)
         let seconds = changedAt - beganAt

@@ -62,7 +62,7 @@ final class ResourceHub {
     let resource: GroupVersionResource
     let prefix: String
     let isNamespaced: Bool
-    /// Of the definition of a custom resource: watches end when it changes, and begin anew in the new form.
+    /// Of the definition of a custom resource: watches end when it changes, and begin again in the new form.
     let edition: String?
     /// Events after this revision are all in `events`.
     private(set) var floor: Revision = .zero

@@ -124,7 +124,7 @@ final class WatchFeed: Sendable {
         let hub = found
         let event = store.opened(stored)
         if event.isEncrypted {
-            // Watchers must not miss it: all read anew, and are told what is wrong.
+            // Watchers must not miss it: all read again, and are told what is wrong.
             hub.reset(at: event.current.modRevision)
             return end(hub.removeWatchers())
         }

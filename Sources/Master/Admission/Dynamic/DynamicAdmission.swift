@@ -1,4 +1,4 @@
-// The webhooks and policies of one request. A value without I/O, made anew in each round of planning; it stops at the
+// The webhooks and policies of one request. A value without I/O, made again in each round of planning; it stops at the
 // first missing answer (`Consultation`).
 import API
 import Kinds

@@ -1,5 +1,5 @@
 // Takes pods that have ended out of the claims for devices that they used. A claim that nobody uses gives its devices
-// back, and one that was made for a pod goes with it. Pure.
+// back, and one that was made for a pod is deleted with it. Pure.
 
 import API
 

@@ -11,7 +11,7 @@ package struct KnownNode: Sendable, Hashable {
     package var name: String
     package var address: String
     package var isReady: Bool
-    /// Milliseconds since its kubelet's last sign of life.
+    /// Milliseconds since its kubelet's last heartbeat.
     package var silence: Int64
 
     package init(name: String, address: String, isReady: Bool, silence: Int64) {

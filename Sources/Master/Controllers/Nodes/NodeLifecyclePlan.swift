@@ -80,7 +80,7 @@ package struct NodeLifecyclePlan: Sendable {
         package var restartsGrace = false
     }
 
-    /// `silence`: milliseconds since a node's last sign of life; `pods`: those on a node.
+    /// `silence`: milliseconds since a node's last heartbeat; `pods`: those on a node.
     package func round(
         _ nodes: [NodeView], _ memory: inout NodeMemory, silence: (String) -> Int64, pods: (String) -> [PodView]
     ) -> Round {

@@ -1,5 +1,5 @@
-// The interface between the controllers and a cloud provider. A provider answers and acts; it never touches the
-// API server.
+// The interface between the controllers and a cloud provider. A provider describes machines and manages load balancers
+// and routes; it never calls the API server.
 
 import API
 
@@ -51,16 +51,16 @@ package struct CloudError: Error, Sendable, Hashable, CustomStringConvertible {
 /// A cloud. Every call may be repeated: effects outside the store are not fenced and must be idempotent.
 package protocol CloudProvider: Sendable {
     var name: String { get }
-    /// Whether the workers answer for the addresses of load balancers: there is no other machine that does.
+    /// Whether the workers must announce the addresses of load balancers on their network (ARP, neighbour discovery).
     var isAnnouncedByWorkers: Bool { get }
     func instance(node: String, providerID: String) async throws(CloudError) -> CloudAnswer
-    /// Makes or keeps the balancer of a service; gives its addresses, nil when the provider does no balancing.
-    /// `taken`: the addresses of all services, by `namespace/name`.
+    /// Creates or updates the load balancer of a Service and returns its addresses; nil if the provider has no load
+    /// balancers. `taken`: the addresses of all services, by `namespace/name`.
     func ensureLoadBalancer(
         _ service: JSON, nodes: [String], taken: [String: [String]]
     ) async throws(CloudError)
         -> [String]?
     func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError)
-    /// false: the provider sets no routes.
+    /// Returns false if the provider does not manage routes.
     func ensureRoutes(_ routes: [CloudRoute]) async throws(CloudError) -> Bool
 }

@@ -8,7 +8,7 @@ package final class ControllerSetup {
     let caches: Caches
     let collector: GarbageCollector
     let options: ControllerOptions
-    /// When each node last gave a sign of life. The node controllers keep it.
+    /// When each node last sent a heartbeat. The node controllers keep it.
     let health = Shared(NodeHealth())
     private(set) var loops: [Loop] = []
 

@@ -1,4 +1,4 @@
-// Makes the claims that live with a pod (`volumes[].ephemeral`). The pod owns them, so they go with it. Pure.
+// Makes the claims that live with a pod (`volumes[].ephemeral`). The pod owns them, so they are deleted with it. Pure.
 
 import API
 

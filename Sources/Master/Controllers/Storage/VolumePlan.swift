@@ -11,7 +11,7 @@ enum VolumePlan {
         if let claim, claim.uid == uid {
             let name = claim["spec", "volumeName"]?.string ?? ""
             if name.isEmpty || name == volume.name { return name.isEmpty ? [] : phase(volume, "Bound") }
-            // The claim took another volume: this one is free again, or goes when it was made for the claim.
+            // The claim took another volume: this one is free again, or is deleted if it was made for the claim.
             if volume.annotations[ClaimProvision.provisionedBy] == nil { return unbind(volume) }
         }
         return phase(volume, "Released") + reclaim(volume, node)

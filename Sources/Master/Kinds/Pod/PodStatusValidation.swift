@@ -1,5 +1,5 @@
 // Checks the status that a kubelet or a controller writes for a pod: valid addresses and conditions, and no container
-// that runs again after it has ended for good.
+// that runs again after it has ended permanently.
 import API
 import Objects
 

@@ -94,7 +94,7 @@ package struct MasterConfiguration: Sendable {
     package var access = AccessSettings()
     /// Tokens of service accounts.
     package var serviceAccounts = ServiceAccountSettings()
-    /// Ends this process in order and starts its program again; nil: the operator does it.
+    /// Stops this process gracefully and starts its program again; nil: the operator does it.
     package var restart: (@Sendable () -> Void)?
     /// Encryption at rest.
     package var encryption = EncryptionSettings()

@@ -81,7 +81,7 @@ package final class Duties: Sendable {
     /// Returns at once.
     package func end() { for lane in lanes { lane.terms.yield(nil) } }
 
-    /// Ends them for good.
+    /// Ends them permanently.
     package func close() async {
         for lane in lanes { lane.terms.finish() }
         for lane in lanes {

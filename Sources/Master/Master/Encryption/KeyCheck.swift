@@ -1,5 +1,6 @@
-// Whether this master has the keys of the stored values. Without them it serves nothing and says why, until it has them.
-// It may lack them only in an old state: while it was off, others wrote the values anew. A single master ends instead.
+// Whether this master has the keys of the stored values. Without them it serves nothing and says why, until it has
+// them. It may lack them only in an old state: while it was off, others rewrote the values. A single master ends
+// instead.
 import KVReplica
 import Logging
 import Objects

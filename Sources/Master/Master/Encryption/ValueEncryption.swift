@@ -1,5 +1,5 @@
 // Encryption at rest of one master: reads the configuration, again when it changes, agrees with the other masters on
-// the key to write with, and, while this master leads, writes values anew that another key encrypts. Every master
+// the key to write with, and, while this master leads, rewrites values that another key encrypts. Every master
 // checks at its start that it has the keys of all stored values.
 import API
 import KVCore
@@ -13,7 +13,7 @@ import Synchronization
 
 final class ValueEncryption: Sendable {
     private static let tickMilliseconds = 500
-    /// Ticks between readings of the file, and between searches for values to write anew.
+    /// Ticks between readings of the file, and between searches for values to rewrite.
     private static let fileTicks = 10, searchTicks = 20
     private static let renewedAtOnce = 200
 
@@ -249,7 +249,8 @@ final class ValueEncryption: Sendable {
         if lacking(fingerprints, replica.view()) != before { use(configuration, plugins) }
     }
 
-    /// Writes values anew that new ones are not stored like any more, once it is known which keys all masters have.
+    /// Rewrites values that are not stored as the current configuration demands, once it is known which keys all
+    /// masters have.
     private func renew() async {
         guard KeyAgreement.silent(others, replica.view()).isEmpty else { return }
         while let fence = state.withLock({ $0.fence }), !Task.isCancelled {

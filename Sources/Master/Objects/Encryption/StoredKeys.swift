@@ -1,5 +1,5 @@
 // Facts about the store's encrypted values: keys that are missing here, and values that another key, or none, encrypts
-// now. The leading master writes those anew, a few at a time.
+// now. The leading master rewrites those, a few at a time.
 import API
 import KVCore
 import Raft
@@ -44,7 +44,7 @@ package enum StoredKeys {
         return keys
     }
 
-    /// Writes one value anew. False: it cannot be read. Another write that came first did the same.
+    /// Rewrites one value. False: it cannot be read. Another write that came first did the same.
     package static func renew(
         _ key: Key, in store: any ReplicatedStore, fence: Term?
     ) async throws(StatusError) -> Bool {

@@ -39,7 +39,7 @@ package final class PodIndex: Sendable {
     private struct State {
         /// Nil: not built yet.
         var entries: Entries?
-        /// Counts the times that the index was begun anew.
+        /// Counts the times that the index was begun again.
         var age = 0
         var store: (any ReplicatedStore)?
     }

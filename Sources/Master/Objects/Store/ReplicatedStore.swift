@@ -15,7 +15,7 @@ package protocol ReplicatedStore: Sendable {
     func view(at revision: Revision) throws(ReadError) -> KVView
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID
     func cancel(_ watch: WatchID)
-    /// A new lease: keys written under it go when it expires in log time.
+    /// A new lease: keys written under it are deleted when it expires in log time.
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID
     /// Since when no leader is known; nil while there is one.
     var leaderlessSince: ContinuousClock.Instant? { get }

@@ -9,7 +9,7 @@ package struct DeviceBook: Sendable {
     private var slices: [String: DeviceSlice] = [:]
     /// Slices by pool.
     private var members: [PoolID: [String: DeviceSlice]] = [:]
-    /// Pools to build anew before the next decision: their slices come in rows.
+    /// Pools to build again before the next decision: their slices come in rows.
     private var stale: Set<PoolID> = []
     private var pools: [PoolID: DevicePool] = [:]
     /// Pools whose slices all belong to one node.

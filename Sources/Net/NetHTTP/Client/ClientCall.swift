@@ -55,7 +55,7 @@ package final class ClientCall: Sendable {
         settle(.success(stream), endsDeadline: !isWhole)
     }
 
-    /// The body is complete or broken off.
+    /// The body is complete, or was aborted.
     func ended(_ outcome: Result<Void, HTTPClientError>) {
         body.finish(outcome)
         if case .failure(let error) = outcome { settle(.failure(error), endsDeadline: true) }

@@ -14,7 +14,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     private var done: ((Result<Void, HTTPClientError>) -> Void)?
     private var answer = ByteBuffer()
 
-    /// Calls `done` once, on the event loop. Handlers that it adds get the first byte of the target.
+    /// Calls `done` once, on the event loop. Handlers that `done` adds receive all bytes from the target.
     init(target: String, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
         self.target = target
         self.done = done
@@ -61,7 +61,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
             bodyBytes: length.flatMap { Int($0.drop { $0 == " " }) } ?? 0)
     }
 
-    /// The number of bytes up to and with the empty line.
+    /// The number of bytes up to and including the empty line.
     private static func endOfHead(_ bytes: ByteBufferView) -> Int? {
         var isLineEmpty = false
         for (count, byte) in bytes.enumerated() where byte != UInt8(ascii: "\r") {
@@ -71,7 +71,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         return nil
     }
 
-    /// The body says why; it is short.
+    /// Waits for the body of a refusal, up to `answerBytesMax`, and fails with it as the reason.
     private func refused(_ head: Head, _ context: ChannelHandlerContext) {
         let wanted = head.bytes + min(max(0, head.bodyBytes), Self.answerBytesMax - head.bytes)
         guard answer.readableBytes >= wanted else { return }

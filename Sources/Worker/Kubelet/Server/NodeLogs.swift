@@ -1,5 +1,6 @@
 // `/logs/`: the node's own log files, for `kubectl get --raw /api/v1/nodes/NAME/proxy/logs/`. Folders are answered as a
-// page of links. Nothing outside the folder of logs can be named, also not by a link that a pod has put there.
+// page of links. A request cannot reach a file outside the log folder, not even through a symbolic link that a pod has
+// put there.
 import Glibc
 import NIOCore
 import NetHTTP
@@ -27,7 +28,7 @@ package struct NodeLogs: Sendable {
             }
             try send(logs.directory(path), response)
         } catch {
-            // The last three: a pipe or a device, and a link that leads out of the logs.
+            // EINVAL, EXDEV, ELOOP: a pipe, a device, or a link that leads out of the log folder.
             switch error.code {
             case ENOENT, ENOTDIR: response.plain(404, "404 page not found\n")
             case EINVAL, EXDEV, ELOOP: response.plain(403, "not a file of the logs\n")
@@ -47,7 +48,7 @@ package struct NodeLogs: Sendable {
         text.map { ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&#34;"][$0] ?? String($0) }.joined()
     }
 
-    /// The file as it is now, at the client's speed.
+    /// Streams the file up to its current end, and waits while the client does not read.
     private func send(_ file: OpenFile, _ response: HTTPResponseWriter) async {
         response.sendHead(status: 200, headers: [("content-type", "text/plain; charset=utf-8")])
         while !response.isFinished {

@@ -12,7 +12,7 @@ package struct NodeLimits: Sendable, Equatable {
     package var reservedMilliCPU: Int64?
     package var containerLogBytesMax: Int64 = 10 << 20
     package var containerLogFilesMax = 5
-    /// Unused images go when their disk is fuller than the upper limit, until it is below the lower one.
+    /// Unused images are removed when their disk is fuller than the upper limit, until it is below the lower one.
     package var imageGCHighPercent = 85
     package var imageGCLowPercent = 80
 

@@ -1,6 +1,6 @@
 // The notes about claims whose devices are prepared on this node, one small file each. A note is on disk before a
-// driver is first called for the claim, and goes after the driver has released it: a kubelet that starts again finds
-// everything that an earlier one began.
+// driver is first called for the claim, and is deleted after the driver has released it: a kubelet that starts again
+// finds everything that an earlier one began.
 import API
 import Glibc
 import System

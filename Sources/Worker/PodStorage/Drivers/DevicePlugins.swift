@@ -49,7 +49,7 @@ package final class DevicePlugins: Sendable {
 
     // MARK: plugins
 
-    /// Listens until the task is cancelled. Plugins register again when the kubelet's socket is made anew.
+    /// Listens until the task is cancelled. Plugins register again when the kubelet's socket is recreated.
     package func run() async {
         let path = directory + "/kubelet.sock"
         var configuration = GRPCServerConfiguration(address: .unix(path: path))

@@ -19,7 +19,7 @@ package struct DriverIdentity: Sendable, Equatable {
 package enum DriverAnnouncement {
     package static let annotation = "csi.volume.kubernetes.io/nodeid"
 
-    /// A new CSINode, which goes with its Node.
+    /// A new CSINode, which is deleted with its Node.
     package static func object(for node: JSON) -> JSON {
         [
             "apiVersion": "storage.k8s.io/v1", "kind": "CSINode",

@@ -1,6 +1,7 @@
 // Where volumes of CSI drivers are on this machine, and the notes beside them. A note is on disk before the driver is
-// first called for a volume, and goes after the driver has let it go: a kubelet that starts again finds everything that
-// an earlier one began. Directories and notes have upstream's names, since drivers' manifests mount them.
+// first called for a volume, and is deleted after the driver has released it: a kubelet that starts again finds
+// everything that an earlier one began. Directories and notes have upstream's names, since drivers' manifests mount
+// them.
 import API
 import System
 

@@ -301,7 +301,7 @@ extension DriverRegistry {
 }
 
 /// An open descriptor of a socket's file. While it is open no other file gets the same number, so that a socket which
-/// was made anew can be told from the old one.
+/// was recreated can be told from the old one.
 private final class SocketPin: Sendable {
     private let file: OpenFile
     let inode: UInt64

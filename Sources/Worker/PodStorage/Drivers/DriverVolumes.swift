@@ -10,7 +10,7 @@ import Synchronization
 import System
 
 package final class DriverVolumes: Sendable {
-    /// How long a pod's preparation waits for the attachment; then it begins anew.
+    /// How long a pod's preparation waits for the attachment; then it begins again.
     private static let attachWithin: Nanoseconds = .seconds(15)
 
     /// A volume that a pod has.
@@ -104,7 +104,7 @@ package final class DriverVolumes: Sendable {
         }
     }
 
-    /// nil also for a damaged note: the volume is then mounted once more, and its note written anew.
+    /// nil also for a damaged note: the volume is then mounted once more, and its note written again.
     private func record(in directory: String) -> DriverRecord? {
         do { return try DriverRecord.read(directory) } catch {
             logger.warning("a note about a volume is not read", metadata: ["error": "\(error)"])

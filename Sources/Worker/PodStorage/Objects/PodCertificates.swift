@@ -1,6 +1,6 @@
 // Certificates of pods: makes a key, asks the signer for a certificate by a PodCertificateRequest, and asks again
-// before the certificate ends. Keys stay in memory and in the pod's volume; a kubelet that starts anew asks anew, and
-// the volume shows the former certificate until the next one is issued.
+// before the certificate ends. Keys stay in memory and in the pod's volume; a kubelet that restarts requests new
+// certificates, and the volume shows the former certificate until the next one is issued.
 import API
 import NetPKI
 import NodeHost

@@ -1,5 +1,5 @@
 // Finds out whether the machine's firewalls pass packets of pods in one address family, and which commands open them.
-// An error means that this is not known.
+// A thrown error means that the check has no result.
 import API
 import Network
 import Proxy
@@ -11,7 +11,7 @@ package struct FirewallCheck: Sendable {
 
     package init(_ range: CIDR, services: [LocalService]) { (self.range, self.services) = (range, services) }
 
-    /// One for each family of the cluster; the texts are those of the worker's flags.
+    /// One check for each address family of the cluster. The arguments are the values of the worker's flags.
     package static func all(podNetworks: String, serviceAddress: String, clusterDNS: String) -> [FirewallCheck] {
         func services(_ text: String, _ port: UInt16, _ transports: [TransportProtocol]) -> [LocalService] {
             text.split(separator: ",").compactMap { IPAddress($0) }.map {
@@ -22,11 +22,11 @@ package struct FirewallCheck: Sendable {
         return (CIDR.list(podNetworks) ?? []).map { FirewallCheck($0, services: all) }
     }
 
-    /// Closed ways of pods' packets.
+    /// The directions in which a firewall drops packets of pods, and the commands that open it.
     package struct Trouble: Hashable, Sendable, CustomStringConvertible {
         package var drops: [FirewallDrop]
-        /// They open the ways, unless another firewall behind this one closes them as well. Empty when they would
-        /// replace a rule of the machine's owner.
+        /// The commands that open this firewall; a second firewall may still drop the packets. Empty when they would
+        /// replace a rule of the administrator.
         package var commands: [[String]]
 
         package var description: String {
@@ -41,11 +41,11 @@ package struct FirewallCheck: Sendable {
                 + (commands.isEmpty ? "; change its rules by hand" : "")
         }
 
-        /// As a shell takes them.
+        /// The commands as one line for a shell.
         package var remedy: String { commands.map { $0.joined(separator: " ") }.joined(separator: "; ") }
     }
 
-    /// Changes when a rule of a firewall does; nil when no program but the worker filters packets.
+    /// A hash of the firewalls' rules; nil when no program but the worker filters packets.
     func fingerprint() throws -> Int? {
         let state = try RuleState(range.family)
         guard state.hasFirewall else { return nil }
@@ -79,7 +79,7 @@ package struct FirewallCheck: Sendable {
         return Trouble(drops: drops, commands: commands)
     }
 
-    /// Runs the commands until packets pass, and hands over each that it ran. No command runs twice.
+    /// Runs the commands until packets pass, and calls `ran` after each one. No command runs twice.
     package func open(_ found: Trouble, _ ran: (String) -> Void) throws {
         var (next, done): (Trouble?, Set<[String]>) = (found, [])
         while let trouble = next {
@@ -102,7 +102,7 @@ package struct FirewallCheck: Sendable {
 private struct RuleState {
     var chains: [ChainPlace]
     var base: [NetfilterSocket.BaseChain]
-    /// Only a program of its own shows tables of the old kind; it runs when there are any.
+    /// Whether legacy iptables has a `filter` table. Only `legacyProgram` can list its rules.
     var hasLegacyRules = false
     var legacyProgram: String
     var legacyRules = ""
@@ -114,10 +114,10 @@ private struct RuleState {
         chains = seen.all
         base = seen.base.filter { !$0.place.table.hasPrefix("tern-") }
         let (list, program) = family == .v4 ? ("ip_tables_names", "iptables") : ("ip6_tables_names", "ip6tables")
-        // Where only the old kind is installed, its program has the short name.
+        // Where only legacy iptables is installed, its program has no `-legacy` suffix.
         let found = ["\(program)-legacy", program].first { Subprocess.find($0) != nil }
         legacyProgram = found ?? "\(program)-legacy"
-        // The calling thread's network, which need not be the process's.
+        // The calling thread's network namespace, which may differ from the process's.
         let path = "/proc/thread-self/net/\(list)"
         let names = Files.exists(path) ? try Files.text(path).split(separator: "\n") : []
         hasLegacyRules = names.contains("filter")

@@ -1,5 +1,5 @@
 // The commands with which a machine's firewall passes packets of pods. An accepting rule counts only within the table
-// that drops: it belongs into the chain that drops, or to the program that manages this chain and would write it anew.
+// that drops: it belongs into the chain that drops, or to the program that manages this chain and would write it again.
 // Pure.
 import API
 import Network

@@ -1,5 +1,5 @@
 // A program that is kept running beside this one and outlives it: the next keeper finds it by its file. One that runs
-// another program, or with other flags, is replaced in order, so that an upgrade or a new flag never waits for an
+// another program, or with other flags, is replaced gracefully, so that an upgrade or a new flag never waits for an
 // orderly restart.
 import Glibc
 import Logging
@@ -50,7 +50,7 @@ package struct KeptProcess: Sendable {
         return started
     }
 
-    /// Ends the program in order, and by force after some seconds. A cancelled task leaves the end to the next call.
+    /// Stops the program gracefully, and by force after some seconds. A cancelled task leaves the end to the next call.
     package func stop() async {
         guard let pid = process.pid else { return }
         kill(pid, SIGTERM)

@@ -1,5 +1,6 @@
-// The loops of jobs and cron jobs: jobs themselves, finalizers that no job will take away any more, finished jobs whose
-// time is over, and schedules.
+// The four control loops of Jobs and CronJobs. `jobs` runs the pods of Jobs. `strays` removes the tracking finalizer
+// from pods whose Job is finished or gone. `expired` deletes finished Jobs after their `ttlSecondsAfterFinished`.
+// `cronJobs` creates Jobs on schedule.
 
 import API
 
@@ -99,7 +100,7 @@ struct BatchLoops: ControllerArea {
         leader.measure(Measure(name: .jobSyncSeconds, labels: labels, value: Double(milliseconds) / 1000))
     }
 
-    /// Whether a pod has a job's finalizer although no unfinished job is known that would take it away.
+    /// Whether a pod has a job's finalizer although no unfinished job is known that would remove it.
     private static func mayBeStray(_ pod: PodView, _ caches: Caches) -> Bool {
         guard pod.isTracked else { return false }
         guard let owner = pod.owner else { return true }
@@ -147,7 +148,7 @@ struct BatchLoops: ControllerArea {
             guard let failure = performed.failures.first, case .create(.jobs, _) = failure.change else {
                 return performed
             }
-            // The cache will show a job that another master made; one of another owner stays as it is.
+            // Either an earlier leader created the job and the cache will show it, or it has another owner.
             if failure.error.isAlreadyExists { return performed }
             let text = "Error creating job: \(failure.error.message)"
             _ = await leader.perform([.event(cron, warning: true, "FailedCreate", text)])
@@ -156,7 +157,7 @@ struct BatchLoops: ControllerArea {
     }
 }
 
-/// Finished jobs go when their `ttlSecondsAfterFinished` have passed.
+/// Deletes a finished job when its `ttlSecondsAfterFinished` have passed.
 package enum FinishedJobPlan {
     package static func changes(_ job: JSON, now: Int64) -> [Change] {
         guard let seconds = job["spec", "ttlSecondsAfterFinished"]?.int, !job.isBeingDeleted,

@@ -131,7 +131,7 @@ package struct JobPlan: Sendable {
         }
     }
 
-    /// A job that is resumed begins anew: the time that it was suspended does not count.
+    /// A job that is resumed begins again: the time that it was suspended does not count.
     private mutating func updateSuspension() {
         let isNoted = status.isTrue("Suspended")
         guard isSuspended != isNoted else { return }

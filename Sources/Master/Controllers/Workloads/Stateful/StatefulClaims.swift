@@ -1,5 +1,5 @@
 // The claims for storage that a stateful set's pods use: their names, and who owns them. The retention policy is kept
-// by owner references: a claim goes with its owner, the set or a pod that is too many. Pure.
+// by owner references: a claim is deleted with its owner, which is the set or a pod that a scale-down removes. Pure.
 
 import API
 
