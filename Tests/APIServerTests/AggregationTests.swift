@@ -23,7 +23,8 @@ private let olderDocument: JSON = [
     ],
     "definitions": [
         "example.Flunder": ["type": "object", "properties": ["spec": ["$ref": "#/definitions/example.Spec"]]],
-        "example.Spec": ["type": "object"], "example.Unused": ["type": "object"],
+        "example.Spec": ["properties": ["at": ["$ref": "#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.Time"]]],
+        "example.Unused": ["type": "object"], "io.k8s.apimachinery.pkg.apis.meta.v1.Time": ["type": "string"],
         "io.k8s.api.core.v1.Pod": ["type": "string"]
     ]
 ]
@@ -134,6 +135,8 @@ private let apiService: JSON = [
             older["definitions"]?["example.Flunder"]?["type"] == "object" && older["definitions", "example.Spec"] != nil
         )
         #expect(older["definitions"]?["example.Unused"] == nil)
+        // Go's parser refuses a member that stands twice; ours keeps the last one, which would lack the format.
+        #expect(older["definitions"]?["io.k8s.apimachinery.pkg.apis.meta.v1.Time"]?["format"] == "date-time")
         #expect(older["definitions"]?["io.k8s.api.core.v1.Pod"]?["type"] == "object")
         let item = older["paths"]?["/apis/wardle.example.com/v1alpha1/flunders"]
         #expect(item?["parameters"]?[0]?["name"] == "pretty")

@@ -136,7 +136,7 @@ struct OpenAPISchemas {
         ["group": .string(kind.group), "kind": .string(kind.kind), "version": .string(kind.version)]
     }
 
-    private static let wellKnown: [(String, JSON)] = [
+    static let wellKnown: [(String, JSON)] = [
         ("io.k8s.apimachinery.pkg.api.resource.Quantity", ["oneOf": [["type": "string"], ["type": "number"]]]),
         (
             "io.k8s.apimachinery.pkg.util.intstr.IntOrString",

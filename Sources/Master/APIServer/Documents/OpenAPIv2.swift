@@ -35,7 +35,9 @@ enum OpenAPIv2 {
         _ schema: SchemaTable, _ remote: [RemoteDocument]
     ) -> (paths: JSONObject, definitions: JSONObject) {
         let custom = custom(schema)
-        var known = Set(schema.definitions + custom.keys)
+        // The document also has definitions that the table lacks: times, quantities and some lists.
+        let unlisted = OpenAPISchemas.wellKnown.map(\.0) + schema.served.map { $0.definition + "List" }
+        var known = Set(schema.definitions + custom.keys + unlisted)
         let more = remote.flatMap { $0.definitions.filter { known.insert($0.key).inserted } }
         var seenPaths: Set<String> = []
         let paths = remote.flatMap { $0.paths.filter { seenPaths.insert($0.key).inserted } }
