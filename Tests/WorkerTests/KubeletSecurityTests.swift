@@ -123,6 +123,8 @@ struct KubeletSecurityTests {
         #expect(DNSSettings(resolvConf: "nameserver 127.0.0.53\noptions edns0\n").isLocalStub)
         #expect(!DNSSettings(resolvConf: "nameserver 10.0.0.2\nnameserver 127.0.0.53\n").isLocalStub)
         #expect(!DNSSettings(resolvConf: "").isLocalStub)
+        let several = DNSSettings(resolvConf: "options ndots:2 edns0\noptions rotate ndots:3\n")
+        #expect(several.options == ["edns0", "rotate", "ndots:3"])
     }
 }
 

@@ -53,9 +53,13 @@ package struct NodeLogs: Sendable {
         response.sendHead(status: 200, headers: [("content-type", "text/plain; charset=utf-8")])
         while !response.isFinished {
             var block = ByteBuffer()
-            let count = block.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.blockBytes) {
-                max(0, read(file.descriptor, $0.baseAddress, Self.blockBytes))
+            var count = 0
+            block.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.blockBytes) {
+                count = read(file.descriptor, $0.baseAddress, Self.blockBytes)
+                return max(0, count)
             }
+            // The status is sent already: only a broken stream tells the client that the file is incomplete.
+            if count < 0 { return response.reset() }
             if count == 0 { break }
             response.write(block)
             if !response.isWritable {
