@@ -83,6 +83,12 @@ import Testing
         #expect(!plan.text.contains("look the same"))
     }
 
+    @Test func `a member of this version that does not answer is named, and is no step`() throws {
+        var plan = try plan(of: [Self.later, nil], to: Self.later)
+        plan.members[1].isSilent = true
+        #expect(plan.steps.isEmpty && plan.text.contains("No answer from m2"))
+    }
+
     @Test func `a member with a later commit of the same version forbids the upgrade`() throws {
         let plan = try plan(of: [Self.earlier, Self.later], to: Self.earlier)
         #expect(plan.problems.map(\.subject) == ["master m2"])

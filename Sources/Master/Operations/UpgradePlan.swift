@@ -13,6 +13,8 @@ package struct MemberVersion: Hashable, Sendable {
     package var version: ProgramVersion?
     /// nil: unknown, since it does not answer or its program reports no commit.
     package var build: ProgramBuild?
+    /// The member could not be asked for its commit: its version alone tells whether it is done.
+    package var isSilent = false
     package var isLeader: Bool
 
     package init(
@@ -78,7 +80,7 @@ package struct UpgradePlan: Sendable {
 
     /// A member that reports no commit runs another program than one that knows its commit.
     private func runsTarget(_ member: MemberVersion) -> Bool {
-        member.version == target && member.build?.shortCommit == targetBuild?.shortCommit
+        member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
     }
 
     /// A later commit is newer only within one version, and only if both commits are known.
@@ -123,6 +125,8 @@ package struct UpgradePlan: Sendable {
     private var uncertainty: String? {
         guard members.contains(where: runsTarget) else { return nil }
         guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
+        let silent = members.filter { $0.isSilent && runsTarget($0) }.map(\.name)
+        if !silent.isEmpty { return "No answer from \(silent.joined(separator: ", ")): the commit may be another one." }
         guard targetBuild.treeState == .dirty else { return nil }
         return "This program has uncommitted changes: such builds of one commit look the same."
     }
@@ -155,7 +159,7 @@ package struct UpgradePlan: Sendable {
         let rows =
             [["MEMBER", "ADDRESS", "VERSION", "COMMIT", ""]]
             + members.map { member in
-                let state = runsTarget(member) ? "done" : member.isLeader ? "leads" : ""
+                let state = runsTarget(member) ? (member.isSilent ? "" : "done") : member.isLeader ? "leads" : ""
                 let version = member.version?.description ?? "unknown"
                 return [member.name, member.host, version, member.build?.shortCommit ?? "unknown", state]
             }

@@ -74,23 +74,28 @@ struct UpgradeCommand: ParsableCommand {
                 let isReady = conditions.contains { $0["type"] == "Ready" && $0["status"] == "True" }
                 return isReady && workers[index].version == target
             }
-            await withTaskGroup(of: (Int, ProgramBuild?).self) { group in
+            for index in workers.indices { workers[index].isSilent = true }
+            await withTaskGroup(of: (Int, MemberVersion).self) { group in
                 for (started, index) in asked.enumerated() {
-                    if started >= requestsMax, let (done, build) = await group.next() { workers[done].build = build }
-                    group.addTask { [name = workers[index].name] in (index, await build(ofNode: name, client)) }
+                    if started >= requestsMax, let (done, worker) = await group.next() { workers[done] = worker }
+                    group.addTask { [worker = workers[index]] in (index, await withBuild(worker, client)) }
                 }
-                for await (done, build) in group { workers[done].build = build }
+                for await (done, worker) in group { workers[done] = worker }
             }
             return workers
         }
 
-        private static func build(ofNode name: String, _ client: RESTClient) async -> ProgramBuild? {
+        private static func withBuild(_ silent: MemberVersion, _ client: RESTClient) async -> MemberVersion {
+            var worker = silent
             do {
-                let answer = try await client.raw("GET", "/api/v1/nodes/\(name)/proxy/metrics")
-                if answer.status == 200 { return MetricsText(String(buffer: answer.body)).build }
-                complain("warning: the commit of worker \(name) is unknown: HTTP status \(answer.status)")
-            } catch { complain("warning: the commit of worker \(name) is unknown: \(error)") }
-            return nil
+                let answer = try await client.raw("GET", "/api/v1/nodes/\(worker.name)/proxy/metrics")
+                if answer.status == 200 {
+                    (worker.build, worker.isSilent) = (MetricsText(String(buffer: answer.body)).build, false)
+                } else {
+                    complain("warning: the commit of worker \(worker.name) is unknown: HTTP status \(answer.status)")
+                }
+            } catch { complain("warning: the commit of worker \(worker.name) is unknown: \(error)") }
+            return worker
         }
 
         private struct Cluster {
