@@ -9,9 +9,11 @@ import Worker
 struct HostDiskTests {
     @Test func `files of a host outlive its kill, and reach neither another host nor the machine`() async throws {
         let cluster = try TestCluster()
-        let files = ["/etc", "/var/lib", "/var/log", "/opt", "/srv"].filter(Files.exists).map {
-            "\($0)/tern-test-\(cluster.hash)"
+        // Hosts share these two with a machine that has the program or a mount there.
+        let further = try ["/opt", "/srv"].filter { folder in
+            try Files.exists(folder) && !cluster.binary.hasPrefix(folder) && Files.mountPoints(below: folder).isEmpty
         }
+        let files = (["/etc", "/var/lib", "/var/log"] + further).map { "\($0)/tern-test-\(cluster.hash)" }
         func found(on host: String) throws -> [String] {
             let script = "ls \(files.joined(separator: " ")) 2>/dev/null; true"
             return try cluster.tern("host", host, "--", "sh", "-c", script).split(separator: "\n").map(String.init)

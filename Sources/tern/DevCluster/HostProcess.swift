@@ -209,7 +209,10 @@ struct HostProcess {
         for p in etc var/lib var/log opt srv; do
           # The cluster's own files and its program are the machine's.
           case "$p $TERN_DATA $0" in opt*" /opt/"* | srv*" /srv/"*) continue;; esac
+          # An overlay would hide the disks that the machine has mounted below these two.
+          case $p in opt | srv) if grep -q " /$p/" /proc/mounts; then continue; fi;; esac
           [ ! -d /$p ] || own $p "$TERN_DATA/root" || own $p /run/overlay
+          [ $p != opt ] || [ ! -d /opt ] || mkdir -p /opt/cni
         done
         mkdir -p /var/lib/kubelet /var/log/pods /var/log/containers /etc/cni/net.d
         mount --bind "$TERN_DATA/kubelet" /var/lib/kubelet
@@ -217,7 +220,6 @@ struct HostProcess {
         mount --bind "$TERN_DATA/containers" /var/log/containers
         mount --bind "$TERN_DATA/cni" /etc/cni/net.d
         # Network plugins that others install on a host stay there, also where /opt is the machine's.
-        [ ! -d "$TERN_DATA/root/opt" ] || mkdir -p /opt/cni
         if [ -d /opt ] && [ ! -d /opt/cni ]; then
           mkdir -p /run/opt/cni
           for d in /opt/*/; do [ ! -d "$d" ] || { mkdir "/run$d"; mount --rbind "$d" "/run$d"; }; done
