@@ -45,7 +45,7 @@ for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE*; do
   install -d "$doc/licences/$library"
   install -m 644 "$licence" "$doc/licences/$library/"
 done
-sh packaging/sbom.sh "$root/bin/tern" >"$doc/tern.spdx.json"
+sh packaging/sbom.sh "$root/bin/tern" "$program" >"$doc/tern.spdx.json"
 install -d "$root/share/tern"
 cp -r packaging/monitoring "$root/share/tern/"
 # For the development cluster: `tern up`.

@@ -6,7 +6,8 @@ cd "$(dirname "$0")/.."
 program=$1
 state=.build/workspace-state.json
 [ -f "$state" ] || { echo "sbom: $state is missing: run make build first" >&2; exit 1; }
-version=$("$program" --version | sed 's/^v//')
+# $2: a copy that may be run, where the file $1 is on a file system that forbids it.
+version=$("${2:-$program}" --version | sed 's/^v//')
 sum=$(sha256sum <"$program" | cut -d' ' -f1)
 created=$(date -u -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}" +%Y-%m-%dT%H:%M:%SZ)
 swift=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9.]*\).*/\1/p' | head -n 1)
