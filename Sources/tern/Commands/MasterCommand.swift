@@ -173,18 +173,24 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
-    private static var processorCount: Int { sysconf(Int32(_SC_NPROCESSORS_ONLN)) }
+    /// Half of the processors serve connections: the store and the plans of writes have threads of their own.
+    private static var threadCount: Int { min(max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2), 16) }
+
+    private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {
+        guard let members = InitialMember.parse(initialCluster) else {
+            throw ValidationError("--initial-cluster is malformed: \(initialCluster)")
+        }
+        guard let own = members.first(where: { $0.name == name }) else {
+            throw ValidationError("--initial-cluster does not name \(name)")
+        }
+        return (members, own)
+    }
 
     func run() async throws {
         Signals.block(endsEarly: true)
         ServiceNotice.prepare()
         tern_tune_allocator()
-        guard let members = InitialMember.parse(initialCluster) else {
-            throw ValidationError("--initial-cluster is malformed: \(initialCluster)")
-        }
-        guard let me = members.first(where: { $0.name == name }) else {
-            throw ValidationError("--initial-cluster does not name \(name)")
-        }
+        let (members, me) = try initialMembers()
         let pki = pkiDir ?? "\(dataDir)/pki"
         guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.lastFile)") else {
             throw CommandFailure(
@@ -228,8 +234,7 @@ struct MasterCommand: AsyncParsableCommand {
         }
         let logger = try log.logger("tern.master", book: configuration.log)
         try warn(logger)
-        // Half of the processors serve connections: the store and the plans of writes have threads of their own.
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: min(max(2, Self.processorCount / 2), 16))
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
             ServiceNotice.ready("waits for the other masters")
         }
