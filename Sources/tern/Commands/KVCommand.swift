@@ -123,6 +123,8 @@ struct KVCommand: AsyncParsableCommand {
             replica, settings, clients: clients, monitors: monitors ?? [], group: group, logger: logger)
         try await server.start()
         logger.info("member started", metadata: ["name": "\(name)", "clients": "\(listenClientUrls)"])
+        // From the notice on, a signal stops the process gracefully.
+        Signals.block()
         ServiceNotice.ready("takes requests")
         Task { await endWhenRemoved(replica, logger) }
         Task { await endWhenContradicted(replica, group, logger) }

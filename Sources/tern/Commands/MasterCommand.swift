@@ -239,6 +239,8 @@ struct MasterCommand: AsyncParsableCommand {
             ServiceNotice.ready("waits for the other masters")
         }
         try await master.start()
+        // From the notice on, a signal stops the process gracefully.
+        Signals.block()
         ServiceNotice.ready("takes requests")
         access.follow(master, issuers: issuers, logger)
         let beside = worker ? try besideWorker(configuration, members, pki, logger) : nil
