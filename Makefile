@@ -82,7 +82,7 @@ chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: 
 		apt-get install -y -q --no-install-recommends --no-remove faketime >/dev/null || true; }
 	$(call quietly,--product chaos)
 	.build/release/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
-		$(if $(HOURS),--hours $(HOURS),--minutes 7) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
+		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
 
 chaos-check: ## plant known mistakes in a debug build: chaos must find each
 	swift build --product tern
