@@ -57,7 +57,4 @@ struct NamespaceKind: StoredKind {
             }
         }
     }
-
-    /// Whether finalizers still keep the deleted namespace.
-    static func isHeld(_ namespace: JSON) -> Bool { !(namespace["spec", "finalizers"]?.elements ?? []).isEmpty }
 }
