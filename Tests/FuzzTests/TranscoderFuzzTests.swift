@@ -11,7 +11,7 @@ import Testing
 private let table = SchemaTable()
 private let resources = table.resources.filter { table.hasProtobuf($0.kind) }
 
-/// What the transcoder makes of a text; `message` is nil for an error.
+/// The transcoder's result for a text; `message` is nil for an error.
 private func transcoded(_ text: [UInt8], _ schema: TypeSchema) -> (message: [UInt8]?, isThroughTree: Bool) {
     var transcoder = ProtobufTranscoder(schema, in: table)
     text.withUnsafeBytes { transcoder.add($0) }

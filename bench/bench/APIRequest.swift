@@ -119,7 +119,7 @@ final class Exchange: @unchecked Sendable {
         return String(text[key.upperBound...].drop { $0 != "\"" }.dropFirst().prefix { $0 != "\"" })
     }
 
-    /// What is wrong with the answer; nil if it is as the request expects.
+    /// The answer's fault; nil if it is as the request expects.
     var fault: String? {
         var problem = loss
         if problem == nil, let wanted = request.status, status != wanted {

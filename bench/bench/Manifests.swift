@@ -46,7 +46,7 @@ enum Manifests {
             """
     }
 
-    /// What a kubelet reports when the container of `pod` runs.
+    /// The status that a kubelet reports when the container of `pod` runs.
     static var runningStatus: String {
         let now = now
         let conditions = ["PodReadyToStartContainers", "Initialized", "ContainersReady", "Ready"].map {

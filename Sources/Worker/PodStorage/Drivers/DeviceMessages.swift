@@ -6,7 +6,7 @@ import Protobuf
 
 enum DevicePluginAPI {
     static let version = "v1beta1"
-    /// What a plugin below `plugins_registry` calls itself.
+    /// The type that a device plugin below `plugins_registry` reports.
     static let pluginType = "DevicePlugin"
     static let options = "/v1beta1.DevicePlugin/GetDevicePluginOptions"
     static let register = "/v1beta1.Registration/Register"
