@@ -142,7 +142,9 @@ package final class Kubelet: Sendable {
     }
 
     private func keepLease() async {
-        var lease = NodeLease(configuration, client: leaseClient, loop: urgent, logger: logger)
+        var lease = NodeLease(configuration, client: leaseClient, logger: logger) { [urgent] in
+            try await urgent.pause(for: .nanoseconds($0))
+        }
         await lease.keep { [agent] in agent.nodeUID }
     }
 

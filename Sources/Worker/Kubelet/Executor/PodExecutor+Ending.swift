@@ -119,17 +119,4 @@ extension PodExecutor {
             if Files.readLink(link)?.hasPrefix(directory + "/") == true { try Files.remove(link) }
         }
     }
-
-    func deleteFromAPI(_ context: PodContext) async -> PodOutcome {
-        let spec = context.spec
-        do throws(StatusError) {
-            try await PodStatusWriter(client: client).write(context.pod, known: .null, context.status)
-            try await client.delete(
-                .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))
-            return .deleted
-        } catch {
-            let isOtherPod = error.code == 409 && error.message.contains("UID")
-            return error.isNotFound || isOtherPod ? .deleted : .deleteFailed(message: error.description)
-        }
-    }
 }

@@ -191,7 +191,7 @@ package final class PodExecutor: Sendable {
         case .probe(let name, let id, let kind, let ip): return await probe(name, id, kind, ip, context)
         case .cleanUp: return await cleanUp(context)
         case .removeRemains: return await removeRemains(context)
-        case .deleteFromAPI: return await deleteFromAPI(context)
+        case .deleteFromAPI: return await PodStatusWriter(client: client).finish(context)
         case .event(let isWarning, let reason, let message, let container):
             tell(context, container, isWarning, reason, message)
             return .none

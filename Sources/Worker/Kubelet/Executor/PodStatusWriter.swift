@@ -38,4 +38,18 @@ package struct PodStatusWriter: Sendable {
         }
         return Int64(written.resourceVersion) ?? 0
     }
+
+    /// Writes the last status of a pod that has ended, then deletes the object.
+    package func finish(_ context: PodContext) async -> PodOutcome {
+        let spec = context.spec
+        do throws(StatusError) {
+            try await write(context.pod, known: .null, context.status)
+            try await client.delete(
+                .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))
+            return .deleted
+        } catch {
+            let isOtherPod = error.code == 409 && error.message.contains("UID")
+            return error.isNotFound || isOtherPod ? .deleted : .deleteFailed(message: error.description)
+        }
+    }
 }

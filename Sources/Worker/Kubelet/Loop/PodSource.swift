@@ -14,10 +14,10 @@ package enum PodNews: Sendable {
     case manifests([JSON], ManifestSource)
 }
 
-struct PodSource: Sendable {
+package struct PodSource: Sendable {
     private let follower: Follower<JSON>
 
-    init(
+    package init(
         client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodNews) -> Void
     ) {
         let scope = InformerScope(.pods, fieldSelector: "spec.nodeName=\(nodeName)")
@@ -38,5 +38,5 @@ struct PodSource: Sendable {
     @Sendable private static func own(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
 
     /// Runs until the task is cancelled.
-    func run() async { await follower.run() }
+    package func run() async { await follower.run() }
 }

@@ -71,7 +71,7 @@ package final class NodeAgent: Sendable {
     }
 
     /// Empty until the node is registered.
-    var nodeUID: String { state.withLock { $0.nodeUID } }
+    package var nodeUID: String { state.withLock { $0.nodeUID } }
 
     // MARK: status
 

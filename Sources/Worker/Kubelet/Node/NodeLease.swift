@@ -2,33 +2,35 @@
 // tried again soon, so that a change of leaders costs as little of the lease's duration as possible.
 import API
 import Logging
-import NIOCore
-import NetHTTP
 import NodeHost
 import Pods
 import System
 
 /// Used by one task.
-struct NodeLease {
+package struct NodeLease {
+    package typealias Sleep = @Sendable (Nanoseconds) async throws -> Void
     private static let namespace = "kube-node-lease"
     private static let retryFirst: Nanoseconds = .second / 5
     let configuration: KubeletConfiguration
     /// Its requests end before the next renewal is due.
     let client: any ObjectClient
-    let loop: UrgentLoop
+    /// Throws when the task is cancelled.
+    let sleep: Sleep
     let logger: Logger
     /// The lease as last written; nil: it must be read or created.
     private var lease: JSON?
 
-    init(_ configuration: KubeletConfiguration, client: any ObjectClient, loop: UrgentLoop, logger: Logger) {
+    package init(
+        _ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger, sleep: @escaping Sleep
+    ) {
         self.configuration = configuration
         self.client = client
-        self.loop = loop
+        self.sleep = sleep
         self.logger = logger
     }
 
     /// Renews the lease until the task is cancelled. `nodeUID`: empty while the node is not registered.
-    mutating func keep(nodeUID: @Sendable () -> String) async {
+    package mutating func keep(nodeUID: @Sendable () -> String) async {
         var retry = Self.retryFirst
         while !Task.isCancelled {
             let owner = nodeUID()
@@ -43,7 +45,7 @@ struct NodeLease {
                     retry *= 2
                 }
             }
-            do { try await loop.pause(for: .nanoseconds(pause)) } catch { return }
+            do { try await sleep(pause) } catch { return }
         }
     }
 
