@@ -137,8 +137,13 @@ struct HostImages {
         guard let pid = HostProcess(layout: layout, host: host).initPid else {
             throw CommandFailure("\(host.name) does not run")
         }
-        return try Subprocess.run(
+        var words =
             ["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "-n", "k8s.io", "images"]
-                + arguments, timeoutSeconds: OwnImages.importSecondsMax)
+            + arguments
+        // The archive is opened on the machine: a host may see an earlier file of that name, or none.
+        if arguments.first == "import", let archive = words.popLast() {
+            words = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + words
+        }
+        return try Subprocess.run(words, timeoutSeconds: OwnImages.importSecondsMax)
     }
 }

@@ -48,6 +48,7 @@ struct HostProcess {
         var variables = environment
         variables["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         variables["TERN_HOST"] = host.name
+        variables["TERN_CLONE"] = layout.clone
         variables["TERN_DATA"] = data
         variables["TERN_CGROUP"] = layout.cgroup(host)
         variables["TERN_DNS"] = layout.gatewayAddress
@@ -182,6 +183,7 @@ struct HostProcess {
     private static let insideScript = """
         set -e
         hostname "$TERN_HOST"
+        \(HostRoot.script)
         mount --make-rshared /
         controllers=; [ -e /sys/fs/cgroup/cgroup.controllers ] || controllers=$(ls /sys/fs/cgroup)
         mount -t sysfs sysfs /sys
@@ -200,34 +202,16 @@ struct HostProcess {
             esac
           done
         else mount -t cgroup2 cgroup2 /sys/fs/cgroup; fi
-        mount -t tmpfs -o mode=755 tmpfs /run
-        # Changes to these folders stay on the host's disk; in its memory where an overlay cannot use that disk.
-        own() {
-          mkdir -p "$2/$1/upper" "$2/$1/work"
-          (cd "$2/$1" && mount -t overlay -o "lowerdir=/$1,upperdir=upper,workdir=work" overlay "/$1")
-        }
-        for p in etc var/lib var/log opt srv; do
-          # The cluster's own files and its program are the machine's.
-          case "$p $TERN_DATA $0" in opt*" /opt/"* | srv*" /srv/"*) continue;; esac
-          # An overlay would hide the disks that the machine has mounted below these two.
-          case $p in opt | srv) if grep -q " /$p/" /proc/mounts; then continue; fi;; esac
-          [ ! -d /$p ] || own $p "$TERN_DATA/root" || own $p /run/overlay
-          [ $p != opt ] || [ ! -d /opt ] || mkdir -p /opt/cni
-        done
-        mkdir -p /var/lib/kubelet /var/log/pods /var/log/containers /etc/cni/net.d
+        mkdir -p /var/lib/kubelet /var/log/pods /var/log/containers /etc/cni/net.d /opt/cni
         mount --bind "$TERN_DATA/kubelet" /var/lib/kubelet
         mount --bind "$TERN_DATA/pods" /var/log/pods
         mount --bind "$TERN_DATA/containers" /var/log/containers
         mount --bind "$TERN_DATA/cni" /etc/cni/net.d
-        # Network plugins that others install on a host stay there, also where /opt is the machine's.
-        if [ -d /opt ] && [ ! -d /opt/cni ]; then
-          mkdir -p /run/opt/cni
-          for d in /opt/*/; do [ ! -d "$d" ] || { mkdir "/run$d"; mount --rbind "$d" "/run$d"; }; done
-          mount --rbind /run/opt /opt
-        elif [ -e /opt/cni/bin/ptp ] && [ ! -e /usr/lib/cni/ptp ] && [ ! -e /usr/libexec/cni/ptp ]; then
+        # A host has none of the machine's network plugins in /opt/cni, unless the machine has no others.
+        if [ -e /opt/cni/bin/ptp ] && [ ! -e /usr/lib/cni/ptp ] && [ ! -e /usr/libexec/cni/ptp ]; then
           cp -n /opt/cni/bin/* "$TERN_DATA/plugins/bin"
         fi
-        [ ! -d /opt/cni ] || mount --bind "$TERN_DATA/plugins" /opt/cni
+        mount --bind "$TERN_DATA/plugins" /opt/cni
         rm -f /etc/resolv.conf; echo "nameserver $TERN_DNS" > /etc/resolv.conf
         printf '127.0.0.1 localhost\\n%s\\n' "$TERN_HOSTS" > /etc/hosts
         echo 1 > /proc/sys/net/ipv4/ip_forward
