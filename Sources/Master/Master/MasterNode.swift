@@ -139,6 +139,10 @@ package final class MasterNode: Sendable {
     /// Opens the replica, then the API; returns when the API accepts requests.
     package func start() async throws {
         try await replica.start()
+        if ForeignStore.isForeign(count: replica.view().count) {
+            await replica.stop()
+            throw MasterError("\(configuration.storeDirectory): \(ForeignStore.explanation)")
+        }
         await encryption?.start()
         try keyCheck.start(
             replica, encryption, acceptsUnreadable: configuration.encryption.acceptsUnreadable, logger)

@@ -65,6 +65,9 @@ struct SnapshotCommand: AsyncParsableCommand {
                 witness: cluster.witness)
             say("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
             say("cluster \(String(cluster.number, radix: 16)), member \(new.name) in \(dataDir)")
+            if ForeignStore.isForeign(count: { contents.records.count($0) }) {
+                say("note: \(ForeignStore.explanation)")
+            }
         }
 
         private func target() throws -> SnapshotTarget { try SnapshotTarget(at: at, revision: revision) }
