@@ -19,12 +19,22 @@ import Testing
 private final class CardPlugin: GRPCService {
     let devices: [String: Bool]
     let allocated = Mutex<[[String]]>([])
+    /// So many lists end at once, before one stays open.
+    private let endingLists: Mutex<Int>
 
-    init(_ devices: [String: Bool]) { self.devices = devices }
+    init(_ devices: [String: Bool], endingLists: Int = 0) {
+        self.devices = devices
+        self.endingLists = Mutex(endingLists)
+    }
 
     func handle(_ call: GRPCServerCall) {
         switch call.path {
         case "/v1beta1.DevicePlugin/ListAndWatch":
+            let ends = endingLists.withLock { count in
+                count -= 1
+                return count >= 0
+            }
+            if ends { return call.onUnary { _ in call.finish(GRPCStatus(.unavailable)) } }
             // The list stays open, as long as the plugin lives.
             call.onUnary { [devices] _ in
                 var list = ProtobufWriter()
@@ -182,7 +192,8 @@ struct DevicePluginTests {
         }
     }
 
-    @Test func `a plugin whose socket stands in the registry of plugins gives devices`() async throws {
+    @Test(arguments: [0, 1])
+    func `a plugin in the registry of plugins gives devices, also after its list ended`(ends: Int) async throws {
         try await inScratch { root in
             let (bench, runtime) = (PluginBench(root: root), ActingRuntime())
             var configuration = KubeletConfiguration(nodeName: "n", nodeIPs: ["127.0.0.1"])
@@ -194,7 +205,7 @@ struct DevicePluginTests {
             try Files.makeDirectory(root + "/plugins_registry")
             let server = GRPCServer(
                 configuration: GRPCServerConfiguration(address: .unix(path: root + "/plugins_registry/c.sock")),
-                service: CardPlugin(["a": true]), group: bench.group)
+                service: CardPlugin(["a": true], endingLists: ends), group: bench.group)
             _ = try await server.start()
             let running = [Task { await executor.drivers.run() }, Task { await executor.devices.run() }]
             try await eventually("the card is counted") { executor.devices.counts["example.com/card"]?.healthy == 1 }
