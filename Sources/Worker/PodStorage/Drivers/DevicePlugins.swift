@@ -21,6 +21,8 @@ package final class DevicePlugins: Sendable {
         var options: PluginOptions
         /// Follows its list of devices.
         var watch: Task<Void, Never>?
+        /// Called when its list has ended and no other plugin has taken its place.
+        var onLoss: @Sendable () -> Void = {}
     }
     private struct State {
         var ledger = DeviceLedger()
@@ -83,8 +85,9 @@ package final class DevicePlugins: Sendable {
         try add(Plugin(channel: channel, options: registration.options), for: resource)
     }
 
-    /// Takes in a plugin whose socket stands below `plugins_registry`. Its name is that of its resource.
-    func register(_ info: PluginInfo, socket: String) async throws {
+    /// Takes in a plugin whose socket stands below `plugins_registry`. Its name is that of its resource. Such a
+    /// plugin does not register again by itself: `onLoss` is called when its list ends.
+    func register(_ info: PluginInfo, socket: String, onLoss: @escaping @Sendable () -> Void) async throws {
         try Self.check(info.name, versions: info.versions)
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
         let options: PluginOptions
@@ -95,7 +98,7 @@ package final class DevicePlugins: Sendable {
             await channel.close()
             throw error
         }
-        try add(Plugin(channel: channel, options: options), for: info.name)
+        try add(Plugin(channel: channel, options: options, onLoss: onLoss), for: info.name)
     }
 
     private static func check(_ resource: String, versions: [String]) throws(GRPCStatus) {
@@ -151,19 +154,20 @@ package final class DevicePlugins: Sendable {
         } catch {
             logger.debug("a device plugin's list ended", metadata: ["resource": "\(resource)", "error": "\(error)"])
         }
-        guard !Task.isCancelled, lose(resource, channel) else { return }
+        guard !Task.isCancelled, let plugin = lose(resource, channel) else { return }
         logger.warning("a device plugin left", metadata: ["resource": "\(resource)"])
+        plugin.onLoss()
+        await channel.close()
         do { try await Task.sleep(for: Self.goneAfter) } catch { return }
         state.withLock { if $0.plugins[resource] == nil { $0.ledger.set(resource, [:]) } }
     }
 
-    /// False when another plugin has taken its place already.
-    private func lose(_ resource: String, _ channel: GRPCChannel) -> Bool {
-        state.withLock { state in
-            guard state.plugins[resource]?.channel === channel else { return false }
-            state.plugins[resource] = nil
+    /// nil when another plugin has taken its place already.
+    private func lose(_ resource: String, _ channel: GRPCChannel) -> Plugin? {
+        state.withLock { state -> Plugin? in
+            guard state.plugins[resource]?.channel === channel else { return nil }
             state.ledger.doubt(resource)
-            return true
+            return state.plugins.removeValue(forKey: resource)
         }
     }
 

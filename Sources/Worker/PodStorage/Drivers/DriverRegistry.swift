@@ -163,14 +163,19 @@ package final class DriverRegistry: Sendable {
             logger.warning("a plugin is not registered", metadata: ["socket": "\(path)", "error": "\(text)"])
             // When only the API does not answer, the plugin has done nothing wrong.
             if !(error is StatusError) { await tell(registrar, problem: text) }
-            state.withLock { state in
-                guard var plugin = state.plugins[path], plugin.pin === pin else { return }
-                plugin.failures = min(plugin.failures + 1, 30)
-                plugin.dueAt = Clock.steady() &+ .seconds(plugin.failures * 2)
-                state.plugins[path] = plugin
-            }
+            askAgain(path, pin)
         }
         await registrar.close()
+    }
+
+    /// Registers the socket again after a pause, which grows from 2 s to 60 s.
+    private func askAgain(_ path: String, _ pin: SocketPin) {
+        state.withLock { state in
+            guard var plugin = state.plugins[path], plugin.pin === pin else { return }
+            plugin.failures = min(plugin.failures + 1, 30)
+            plugin.dueAt = Clock.steady() &+ .seconds(plugin.failures * 2)
+            state.plugins[path] = plugin
+        }
     }
 
     private func tell(_ registrar: GRPCChannel, problem: String) async {
@@ -192,7 +197,7 @@ package final class DriverRegistry: Sendable {
             throw VolumeError("the socket \(path) is gone")
         }
         if info.type == DevicePluginAPI.pluginType {
-            try await devices.register(info, socket: path)
+            try await devices.register(info, socket: path) { [weak self] in self?.askAgain(path, pin) }
             return info.name
         }
         guard info.type == RegistrationAPI.driver else {
