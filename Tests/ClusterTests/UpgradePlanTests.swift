@@ -87,6 +87,10 @@ import Testing
         var plan = try plan(of: [Self.later, nil], to: Self.later)
         plan.members[1].isSilent = true
         #expect(plan.steps.isEmpty && plan.text.contains("No answer from m2"))
+        #expect(!plan.text.contains("nothing is left") && plan.text.contains("It is unknown whether"))
+        plan.targetBuild = nil
+        plan.members[0].build = nil
+        #expect(plan.text.contains("No answer from m2") && !plan.text.contains("nothing is left"))
     }
 
     @Test func `a member with a later commit of the same version forbids the upgrade`() throws {
@@ -116,8 +120,12 @@ import Testing
     }
 
     @Test func `hosts of a development cluster have commands of their own`() throws {
-        let text = try plan(cluster, home: .developmentCluster).text
-        #expect(text.contains("tern restart m2") && !text.contains("apt-get"))
+        var plan = try plan(cluster, home: .developmentCluster)
+        let node: JSON = ["metadata": ["name": "a1"]]
+        plan.diagnose(masters: [MasterFacts(name: "m3", host: "10.0.0.3")], nodes: [node], now: 0)
+        #expect(plan.text.contains("tern restart m2") && !plan.text.contains("apt-get"))
+        #expect(plan.problems.count == 2 && !plan.text.contains("systemctl"))
+        #expect(plan.text.contains("tern start a1") && plan.text.contains("tern start m3"))
     }
 
     @Test func `versions are ordered by number, and other texts are none`() throws {

@@ -36,8 +36,9 @@ struct UpgradeTests {
                 try await cluster.eventually("requests after a crash") { try service.answers().count > before + 40 }
             }
             try await service.check()
-            let plan = try cluster.tern("upgrade", "plan")
-            #expect(plan.contains("nothing is left to do"), "\(plan)")
+            try await cluster.eventually("every member answers with the new program") {
+                try cluster.tern("upgrade", "plan").contains("nothing is left to do")
+            }
         } catch { Issue.record("\(error)") }
         try cluster.remove()
     }

@@ -58,7 +58,7 @@ package enum ServicePlace: Sendable {
         let unit = "tern-\(role.rawValue)"
         return switch self {
         case .machines: "on \(address): systemctl restart \(unit); its log: journalctl -u \(unit)"
-        case .development: "tern restart \(name); its log: .tern/log/\(name).log"
+        case .development: "tern restart \(name); if it is dead: tern start \(name); its log: .tern/log/\(name).log"
         }
     }
 }

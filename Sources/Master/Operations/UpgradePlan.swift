@@ -78,6 +78,15 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Decisions
 
+    /// Sets the findings, with commands that fit the way in which the members are started.
+    package mutating func diagnose(masters: [MasterFacts], nodes: [JSON], now: Double) {
+        let place: ServicePlace = home == .services ? .machines : .development
+        findings = Diagnosis.masters(masters, now: now, at: place) + Diagnosis.nodes(nodes, at: place)
+    }
+
+    /// Members that last reported the target version and did not answer now.
+    private var silent: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
+
     /// A member that reports no commit runs another program than one that knows its commit.
     private func runsTarget(_ member: MemberVersion) -> Bool {
         member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
@@ -124,9 +133,8 @@ package struct UpgradePlan: Sendable {
     /// A warning if members that count as done may run another program all the same.
     private var uncertainty: String? {
         guard members.contains(where: runsTarget) else { return nil }
-        guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
-        let silent = members.filter { $0.isSilent && runsTarget($0) }.map(\.name)
         if !silent.isEmpty { return "No answer from \(silent.joined(separator: ", ")): the commit may be another one." }
+        guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
         guard targetBuild.treeState == .dirty else { return nil }
         return "This program has uncommitted changes: such builds of one commit look the same."
     }
@@ -144,7 +152,11 @@ package struct UpgradePlan: Sendable {
             }
         }
         guard !steps.isEmpty else {
-            return (lines + ["", "Every member runs this version: nothing is left to do."]).joined(separator: "\n")
+            let end =
+                silent.isEmpty
+                ? "Every member runs this version: nothing is left to do."
+                : "It is unknown whether the upgrade is complete: run 'tern upgrade plan' again when all answer."
+            return (lines + ["", end]).joined(separator: "\n")
         }
         lines += [
             "",
@@ -159,7 +171,8 @@ package struct UpgradePlan: Sendable {
         let rows =
             [["MEMBER", "ADDRESS", "VERSION", "COMMIT", ""]]
             + members.map { member in
-                let state = runsTarget(member) ? (member.isSilent ? "" : "done") : member.isLeader ? "leads" : ""
+                let done = member.isSilent ? "no answer" : "done"
+                let state = runsTarget(member) ? done : member.isLeader ? "leads" : ""
                 let version = member.version?.description ?? "unknown"
                 return [member.name, member.host, version, member.build?.shortCommit ?? "unknown", state]
             }

@@ -55,7 +55,7 @@ struct UpgradeCommand: ParsableCommand {
                 formats: (format, max(format, Int(EntryFormat.compressedValues))),
                 backupAge: saved.map { now - $0 }, backupCommand: cluster.backupCommand)
             plan.targetBuild = ProgramBuild.current
-            plan.findings = Diagnosis.masters(masters, now: now) + Diagnosis.nodes(nodes)
+            plan.diagnose(masters: masters, nodes: nodes, now: now)
             say(plan.text)
             if !plan.problems.isEmpty { throw ExitCode(1) }
         }
