@@ -122,6 +122,11 @@ final class ActingRuntime: ContainerRuntime {
         try note("update", id)
         state.withLock { $0.updates.append(resources) }
     }
+    func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError) {
+        try note("resize", "\(id) \(resources.memoryLimitBytes)")
+    }
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError) {
         try note("checkpoint", id)
     }

@@ -83,6 +83,29 @@ struct KubeletEffectTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a resize tells the runtime the pod's amounts, and succeeds if it refuses them`(refuses: Bool) async throws {
+        try await ExecutorBench.with { bench in
+            var context = bench.context(pod(["name": "c", "image": "img", "resources": ["limits": ["memory": "1Mi"]]]))
+            _ = await bench.executor.run(.prepare, context)
+            context.sandbox = Sandbox()
+            context.sandbox?.id = "s"
+            if refuses { bench.runtime.state.withLock { $0.refused["resize"] = RuntimeError(code: 2, message: "no") } }
+            #expect(await bench.executor.run(.resize([]), context) == .resized([]))
+            #expect(bench.runtime.log.contains("resize s 1048576"))
+        }
+    }
+
+    @Test func `a container's ports are in its annotations`() async throws {
+        try await ExecutorBench.with { bench in
+            let ports: JSON = [["containerPort": 8080, "protocol": "TCP"]]
+            let wanted = pod(["name": "c", "image": "img", "imagePullPolicy": "IfNotPresent", "ports": ports])
+            _ = await start(bench, wanted)
+            let text = bench.runtime.state.withLock { $0.configs["id-c"]?.annotations["io.kubernetes.container.ports"] }
+            #expect(try JSON.parse(try #require(text)) == ports)
+        }
+    }
+
     @Test func `a hook has no time limit of its own`() async throws {
         try await ExecutorBench.with { bench in
             let hook: JSON = ["postStart": ["exec": ["command": ["warm-up"]]]]

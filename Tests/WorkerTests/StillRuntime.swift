@@ -38,6 +38,11 @@ final class StillRuntime: ContainerRuntime {
     func containers() async throws(RuntimeError) -> [ContainerEntry] { state.withLock { $0.containers } }
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus { throw nothing() }
     func containerStats() async throws(RuntimeError) -> [ContainerStats] { [] }
+    func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError) {
+        throw nothing()
+    }
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError) { throw nothing() }
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError) {
         throw nothing()

@@ -56,6 +56,10 @@ package protocol ContainerRuntime: Sendable {
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus
     func containerStats() async throws(RuntimeError) -> [ContainerStats]
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError)
+    /// Tells the runtime a resized pod's amounts. A runtime that does not implement the call counts as told.
+    func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError)
     /// Writes the container's state to an archive at `location`; 0 seconds: the runtime's own limit.
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError)
     func reopenLog(_ id: String) async throws(RuntimeError)

@@ -10,6 +10,7 @@ package struct RuntimeClient: ContainerRuntime {
 
     /// Upstream's default for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
+    /// Pods share a pull, and containerd 1.6 never gives up a stalled one: without a limit they would wait for ever.
     static let pullSeconds: Int64 = 3600
     /// For commands without a limit of their own: hooks end with their container or with the pod's grace period.
     package static let unlimitedSeconds: Int64 = 365 * 86_400
@@ -123,6 +124,20 @@ package struct RuntimeClient: ContainerRuntime {
         }
     }
 
+    package func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError) {
+        do throws(RuntimeError) {
+            _ = try await unary("UpdatePodSandboxResources") {
+                $0.string(1, id)
+                if let overhead { $0.message(2) { overhead.write(&$0) } }
+                $0.message(3) { resources.write(&$0) }
+            }
+        } catch {
+            guard error.isUnimplemented else { throw error }
+        }
+    }
+
     package func checkpoint(
         _ id: String, to location: String, timeoutSeconds: Int64
     ) async throws(RuntimeError) {
@@ -202,10 +217,17 @@ package struct RuntimeClient: ContainerRuntime {
     package func pullImage(
         _ reference: String, credentials: RegistryCredentials?, sandbox: SandboxConfig
     ) async throws(RuntimeError) -> String {
-        let bytes = try await unary("PullImage", service: "ImageService", seconds: Self.pullSeconds) {
-            $0.message(1) { $0.string(1, reference) }
-            if let credentials { $0.message(2) { credentials.write(&$0) } }
-            $0.message(3) { sandbox.write(&$0) }
+        let bytes: [UInt8]
+        do throws(RuntimeError) {
+            bytes = try await unary("PullImage", service: "ImageService", seconds: Self.pullSeconds) {
+                $0.message(1) { $0.string(1, reference) }
+                if let credentials { $0.message(2) { credentials.write(&$0) } }
+                $0.message(3) { sandbox.write(&$0) }
+            }
+        } catch {
+            guard error.isDeadlineExceeded else { throw error }
+            let advice = "a pull may take \(Self.pullSeconds) s at most; load a slower image with 'tern image load'"
+            throw RuntimeError(code: error.code, message: "\(error.message) (\(advice))")
         }
         let answer: SingleString = try decode(bytes)
         return answer.value

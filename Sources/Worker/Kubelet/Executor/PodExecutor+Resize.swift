@@ -26,11 +26,25 @@ extension PodExecutor {
             for update in updates { observer.forget(update.id) }
             return .resizeFailed(message: (error as? RuntimeError)?.rpcDescription ?? "\(error)")
         }
+        await updateSandbox(context)
         var seen: [SeenContainer] = []
         for update in updates {
             if let container = await self.seen(update.id, context.sandbox?.id ?? "") { seen.append(container) }
         }
         return .resized(seen)
+    }
+
+    /// Runtimes with virtual machines and NRI plugins use the pod's amounts. A refusal does not fail the resize, whose
+    /// limits are in place already (KEP-1287).
+    private func updateSandbox(_ context: PodContext) async {
+        guard let id = context.sandbox?.id, let spec = context.pod["spec"] else { return }
+        do throws(RuntimeError) {
+            try await runtime.updateSandbox(id, resources: Resources.sandbox(spec), overhead: Resources.overhead(spec))
+        } catch {
+            logger.warning(
+                "the runtime refused the new resources of a sandbox",
+                metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+        }
     }
 
     private func putInPlace(_ updates: [ContainerResize]) async -> Result<Void, RuntimeError> {
