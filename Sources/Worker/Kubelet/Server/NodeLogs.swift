@@ -13,6 +13,10 @@ package struct NodeLogs: Sendable {
     package init(_ directory: String) { self.directory = directory }
 
     package func serve(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
+        guard request.query("query") == nil else {
+            let advice = "read a file as /logs/NAME, or run 'journalctl -u tern-worker' on the node"
+            return response.plain(501, "queries of the node's logs are not supported: \(advice)\n")
+        }
         let parts = request.path.split(separator: "/").dropFirst().map(String.init)
         guard !parts.contains(".."), !parts.contains("."), !request.path.utf8.contains(0) else {
             return response.plain(400, "invalid path\n")
