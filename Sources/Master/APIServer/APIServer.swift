@@ -49,6 +49,8 @@ package struct APIServerConfiguration: Sendable {
     package var master: @Sendable (String) -> HTTPEndpoint? = { _ in nil }
     /// Finds webhooks behind Services; nil: the resolver for all calls of this master.
     package var services: (any ServiceResolver)?
+    /// For webhooks with a URL.
+    package var outboundProxy = OutboundProxy()
     /// Answers `/dashboard`; nil: there is no such path.
     package var pages: (any MasterPages)?
     /// Gets a span of every request; nil: requests are not traced.
@@ -99,7 +101,9 @@ package final class APIServer: HTTPService {
         self.logger = logger
         let lateServices = LateServices()
         self.lateServices = lateServices
-        let webhooks = WebhookClient(group: group, services: configuration.services ?? lateServices, logger: logger)
+        let webhooks = WebhookClient(
+            group: group, services: configuration.services ?? lateServices, proxy: configuration.outboundProxy,
+            logger: logger)
         objects = ResourceStore(
             store: store, catalogue: catalogue, policy: policy, replansWithin: configuration.replansWithin,
             webhookTimeMax: configuration.webhookTimeMax,

@@ -98,7 +98,9 @@ package final class MasterNode: Sendable {
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork)
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
-        outsideTokens = OpenIDTokens(configuration.access.authentication.issuers, group: group, logger: logger)
+        outsideTokens = OpenIDTokens(
+            configuration.access.authentication.issuers, proxy: configuration.access.outboundProxy, group: group,
+            logger: logger)
         configuration.access.apply(to: &policies, outsideTokens)
         authorizers = configuration.access.authorizers(metrics, group: group, logger: logger)
         policies.authorizers = authorizers

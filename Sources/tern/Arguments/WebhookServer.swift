@@ -1,6 +1,7 @@
 // The server that a kubeconfig names for calls of a master, and the master's credentials there: a token or a
 // certificate. Files are read at the start; a file with a token is read again for each call, since tokens are renewed.
 import API
+import Access
 import NetHTTP
 import NetPKI
 import Operations
@@ -24,7 +25,7 @@ struct WebhookServer {
         guard let (endpoint, target) = HTTPEndpoint.parse(url: context.server) else {
             throw CommandFailure("the server is no URL: \(context.server)")
         }
-        self.endpoint = endpoint
+        self.endpoint = OutboundProxy.ofEnvironment.route(endpoint)
         self.target = target
         tls = endpoint.isSecure ? try Self.tls(context) : nil
         token = try context.token.map { try Self.token($0) }

@@ -1,5 +1,6 @@
 // `tern master`: one master of a cluster, in the foreground.
 import API
+import Access
 import Admission
 import ArgumentParser
 import CLinux
@@ -168,6 +169,7 @@ struct MasterCommand: AsyncParsableCommand {
     /// Names settings that will not do what their operator expects.
     private func warn(_ logger: Logger) throws {
         for warning in access.audit.warnings { logger.warning("\(warning)") }
+        if let problem = OutboundProxy.ofEnvironment.problem { logger.warning("\(problem)") }
         if let (trouble, remedy) = try MachineAddress.problem(ofMaster: advertiseAddress) {
             logger.warning("\(trouble): \(remedy)")
         }
@@ -227,6 +229,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.encryption = encryption.settings
         let issuers = serviceAccounts.ownIssuers(domain: clusterDomain)
         configuration.access = try access.settings(issuers: issuers)
+        configuration.access.outboundProxy = .ofEnvironment
         try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
         configuration.tlsRules = try tls.rules()
         if cloudProvider == .static {

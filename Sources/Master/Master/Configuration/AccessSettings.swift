@@ -18,6 +18,8 @@ package struct AccessSettings: Sendable {
     /// PEM of the authorities of front proxies; nil: the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
+    /// For issuers and webhooks outside the cluster.
+    package var outboundProxy = OutboundProxy()
     /// Priority and fairness.
     package var isFair = true
     package var readsMax = 4000
@@ -36,6 +38,7 @@ package struct AccessSettings: Sendable {
 
     func apply(to settings: inout APIServerConfiguration) {
         settings.audit = audit
+        settings.outboundProxy = outboundProxy
         settings.isFair = isFair
         settings.readsInFlightMax = readsMax
         settings.writesInFlightMax = writesMax

@@ -61,7 +61,8 @@ struct Dialer: Sendable {
             switch result {
             case .failure(let error):
                 handshake.fail(error)
-                let target = key.endpoint.unixPath ?? key.endpoint.authority
+                let proxy = key.endpoint.proxy.map { "proxy \($0)" }
+                let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
                 completion(.failure(.connect("\(target): \(brief(error))", errno: errnoCode(of: error))))
             case .success(let channel):
                 SocketKeepAlive.enable(on: channel)
@@ -86,7 +87,7 @@ struct Dialer: Sendable {
         return bootstrap.connect(host: host, port: port)
     }
 
-    /// With a relay: TLS to the relay and the tunnel first; the rest of the pipeline follows inside.
+    /// With a relay: TLS to it, if it has any, and the tunnel first; the rest of the pipeline follows inside.
     private func prepare(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
@@ -94,20 +95,21 @@ struct Dialer: Sendable {
         guard let route = key.endpoint.via, let relay = route.relay else {
             return try secure(channel, key, handshake, configure)
         }
-        let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandler(try relay.tls.makeHandler(host: relay.host, alpn: ["http/1.1"]))
-        try pipeline.addHandler(
-            ClientNegotiation(handshake: handshake) { channel, _ in
-                let tunnel = TunnelHandler(target: route.authority) { outcome in
-                    do {
-                        try outcome.get()
-                        try secure(channel, key, handshake, configure)
-                    } catch {
-                        handshake.fail(error)
-                    }
+        let openTunnel: @Sendable (any Channel) throws -> Void = { channel in
+            let tunnel = TunnelHandler(target: route.authority, authorization: relay.authorization) { outcome in
+                do {
+                    try outcome.get()
+                    try secure(channel, key, handshake, configure)
+                } catch {
+                    handshake.fail(error)
                 }
-                try channel.pipeline.syncOperations.addHandler(tunnel)
-            })
+            }
+            try channel.pipeline.syncOperations.addHandler(tunnel)
+        }
+        guard let tls = relay.tls else { return try openTunnel(channel) }
+        let pipeline = channel.pipeline.syncOperations
+        try pipeline.addHandler(try tls.makeHandler(host: relay.host, alpn: ["http/1.1"]))
+        try pipeline.addHandler(ClientNegotiation(handshake: handshake) { channel, _ in try openTunnel(channel) })
     }
 
     private func secure(

@@ -11,17 +11,34 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     static let answerBytesMax = 16 << 10
 
     private let target: String
+    private let authorization: String?
+    private var hasAsked = false
     private var done: ((Result<Void, HTTPClientError>) -> Void)?
     private var answer = ByteBuffer()
 
     /// Calls `done` once, on the event loop. Handlers that `done` adds receive all bytes from the target.
-    init(target: String, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
+    init(target: String, authorization: String?, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
         self.target = target
+        self.authorization = authorization
         self.done = done
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\r\n")
+        if context.channel.isActive { ask(context) }
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        ask(context)
+        context.fireChannelActive()
+    }
+
+    private func ask(_ context: ChannelHandlerContext) {
+        guard !hasAsked else { return }
+        hasAsked = true
+        // An issuer's metadata can name any host.
+        guard !target.utf8.contains(where: { $0 <= 0x20 }) else { return fail("not a host name", context) }
+        let login = authorization.map { "proxy-authorization: \($0)\r\n" } ?? ""
+        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\(login)\r\n")
         context.writeAndFlush(wrapOutboundOut(request), promise: nil)
     }
 

@@ -99,6 +99,12 @@ package struct HTTPEndpoint: Sendable, Hashable {
         return (via?.host ?? host, via?.port ?? port)
     }
 
+    /// The HTTP proxy on the way, as `host:port`; nil: there is none.
+    package var proxy: String? {
+        guard let relay = via?.relay, relay.tls == nil else { return nil }
+        return HTTPRoute(host: relay.host, port: relay.port).authority
+    }
+
     /// `host:port` as the Host header wants it (without the default port).
     package var authority: String {
         let name = host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]" : host

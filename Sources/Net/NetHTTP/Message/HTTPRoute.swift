@@ -20,12 +20,14 @@ package struct HTTPRoute: Sendable, Hashable {
     var authority: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// A server that answers CONNECT over TLS.
+/// A server that answers CONNECT: a kubelet over TLS, or an HTTP proxy without.
 package struct HTTPRelay: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// The authority of the relay's certificate, and the identity that the relay demands.
-    package var tls: ClientTLS
+    /// The authority of the relay's certificate, and the identity that the relay demands; nil: an HTTP proxy.
+    package var tls: ClientTLS?
+    /// The value of `Proxy-Authorization`.
+    package var authorization: String?
 
     package init(host: String, port: Int, tls: ClientTLS) {
         self.host = host
@@ -33,13 +35,19 @@ package struct HTTPRelay: Sendable, Hashable {
         self.tls = tls
     }
 
+    package init(proxy host: String, port: Int, authorization: String?) {
+        self.host = host
+        self.port = port
+        self.authorization = authorization
+    }
+
     package static func == (a: HTTPRelay, b: HTTPRelay) -> Bool {
-        a.host == b.host && a.port == b.port && a.tls === b.tls
+        a.host == b.host && a.port == b.port && a.tls === b.tls && a.authorization == b.authorization
     }
 
     package func hash(into hasher: inout Hasher) {
         hasher.combine(host)
         hasher.combine(port)
-        hasher.combine(ObjectIdentifier(tls))
+        hasher.combine(tls.map { ObjectIdentifier($0) })
     }
 }

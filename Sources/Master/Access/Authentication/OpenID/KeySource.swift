@@ -20,8 +20,10 @@ struct HTTPKeySource: KeySource {
     private static let bytesMax = 1 << 20
     private static let timeout = TimeAmount.seconds(10)
     let http: HTTPClient
+    let proxy: OutboundProxy
 
-    init(group: any EventLoopGroup, logger: Logger) {
+    init(proxy: OutboundProxy, group: any EventLoopGroup, logger: Logger) {
+        self.proxy = proxy
         http = HTTPClient(configuration: HTTPClientConfiguration(), group: group, logger: logger)
     }
 
@@ -48,6 +50,7 @@ struct HTTPKeySource: KeySource {
         let answer: HTTPClientResponse
         do {
             var request = try HTTPClientRequest(url: url, headers: [("accept", "application/json")])
+            request.endpoint = proxy.route(request.endpoint)
             request.tls = tls
             request.timeout = Self.timeout
             request.responseBytesMax = Self.bytesMax

@@ -25,8 +25,10 @@ package final class OpenIDTokens: Sendable {
     private let logger: Logger
     private let state = Mutex(State())
 
-    package init(_ issuers: [IssuerRules], group: any EventLoopGroup, logger: Logger) {
-        keys = HTTPKeySource(group: group, logger: logger)
+    package init(
+        _ issuers: [IssuerRules], proxy: OutboundProxy = OutboundProxy(), group: any EventLoopGroup, logger: Logger
+    ) {
+        keys = HTTPKeySource(proxy: proxy, group: group, logger: logger)
         self.logger = logger
         replace(issuers)
     }

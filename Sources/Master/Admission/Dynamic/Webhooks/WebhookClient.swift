@@ -2,6 +2,7 @@
 // certificate with the authorities of the configuration, or with the machine's if it names none. Messages follow those
 // of upstream's client.
 import API
+import Access
 import Glibc
 import KVCore
 import Kinds
@@ -15,16 +16,18 @@ import Synchronization
 package final class WebhookClient: Sendable {
     private let http: HTTPClient
     private let services: any ServiceResolver
+    private let proxy: OutboundProxy
     private let authorities = TrustShelf()
 
-    /// `services` finds the servers of Services.
-    package init(group: any EventLoopGroup, services: any ServiceResolver, logger: Logger) {
+    /// `services` finds the servers of Services; `proxy` is for webhooks with a URL.
+    package init(group: any EventLoopGroup, services: any ServiceResolver, proxy: OutboundProxy, logger: Logger) {
         var settings = HTTPClientConfiguration()
         settings.userAgent = "kube-apiserver-admission"
         settings.connectionsPerHostMax = 256
         settings.connectTimeout = .seconds(30)
         http = HTTPClient(configuration: settings, group: group, logger: logger)
         self.services = services
+        self.proxy = proxy
     }
 
     /// A larger answer than `answerBytesMax` is refused.
@@ -51,7 +54,7 @@ package final class WebhookClient: Sendable {
     }
 
     private func endpoint(_ url: WebhookURL, _ view: KVView) throws(WebhookFailure) -> HTTPEndpoint {
-        guard let service = url.place.service else { return url.endpoint }
+        guard let service = url.place.service else { return proxy.route(url.endpoint) }
         do throws(StatusError) {
             return try services.endpoint(
                 namespace: service.namespace, name: service.name, port: service.port, view: view)
@@ -64,7 +67,7 @@ package final class WebhookClient: Sendable {
     private static func text(_ error: HTTPClientError, _ endpoint: HTTPEndpoint) -> String {
         switch error {
         case .timeout: "context deadline exceeded"
-        case .connect(_, errno: ECONNREFUSED):
+        case .connect(_, errno: ECONNREFUSED) where endpoint.proxy == nil:
             "dial tcp \(endpoint.host):\(endpoint.port): connect: connection refused"
         case .connect(let why, _): "dial tcp: \(why)"
         case .tls(let why): "tls: \(why)"
