@@ -79,6 +79,7 @@ struct AccessArguments: ParsableArguments {
         settings.frontProxy = frontProxy
         settings.frontProxyAuthority = try requestheaderClientCaFile.map { try Files.text($0) }
         settings.audit = try audit.settings()
+        settings.outboundProxy = .ofEnvironment
         settings.isFair = enablePriorityAndFairness
         settings.readsMax = maxRequestsInflight
         settings.writesMax = maxMutatingRequestsInflight

@@ -229,7 +229,6 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.encryption = encryption.settings
         let issuers = serviceAccounts.ownIssuers(domain: clusterDomain)
         configuration.access = try access.settings(issuers: issuers)
-        configuration.access.outboundProxy = .ofEnvironment
         try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
         configuration.tlsRules = try tls.rules()
         if cloudProvider == .static {
