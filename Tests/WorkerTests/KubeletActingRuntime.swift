@@ -184,6 +184,7 @@ struct ExecutorBench {
         configuration.containerLogsDirectory = root + "/containers"
         configuration.makesPodCgroups = false
         configuration.resolvConf = root + "/resolv.conf"
+        configuration.networkFile = root + "/network.conflist"
         configuration.resolvedConf = root + "/resolved.conf"
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)

@@ -8,6 +8,7 @@ import PodStorage
 import Pods
 import Synchronization
 import System
+import TestSupport
 import Testing
 
 private func pod(_ container: JSON, volumes: JSON = []) -> JSON {
@@ -93,6 +94,24 @@ struct KubeletEffectTests {
             if refuses { bench.runtime.state.withLock { $0.refused["resize"] = RuntimeError(code: 2, message: "no") } }
             #expect(await bench.executor.run(.resize([]), context) == .resized([]))
             #expect(bench.runtime.log.contains("resize s 1048576"))
+        }
+    }
+
+    @Test func `a pod with a bandwidth annotation starts, with a warning unless the network has the plugin`()
+        async throws
+    {
+        try await ExecutorBench.with { bench in
+            for (plugin, key) in [("bandwidth", "ingress"), ("ptp", "egress")] {
+                try Files.write(#"{"plugins": [{"type": "\#(plugin)"}]}"#, to: bench.root + "/network.conflist")
+                var wanted = pod(["name": "c", "image": "img"])
+                wanted["metadata", "annotations", "kubernetes.io/\(key)-bandwidth"] = "1M"
+                _ = await bench.executor.run(.runSandbox(attempt: 0), bench.context(wanted))
+                let sent = bench.runtime.state.withLock { $0.sandboxConfigs.last?.annotations }
+                #expect(sent?["kubernetes.io/\(key)-bandwidth"] == "1M")
+            }
+            try await eventually("the pod is warned") { !bench.client.all(.events).isEmpty }
+            let messages = bench.client.all(.events).compactMap { $0["message"]?.string }
+            #expect(messages.count == 1 && messages.allSatisfy { $0.contains("egress-bandwidth has no effect") })
         }
     }
 

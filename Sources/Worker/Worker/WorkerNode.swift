@@ -219,6 +219,7 @@ package final class WorkerNode: Sendable {
         settings.build = configuration.build
         settings.listenHost = addresses.everyAddress
         settings.runtimeEndpoint = endpoint
+        settings.networkFile = NetworkFile(logger: logger).path
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)
         settings.clusterDomain = configuration.clusterDomain
         settings.allowedSysctls = configuration.allowedSysctls

@@ -315,6 +315,7 @@ package final class PodExecutor: Sendable {
                     context.spec.uid, handler: handler, try await runtime.abilities())
             }
             try makeLogFolder(config.logDirectory)
+            try warnOfBandwidth(context)
             let id = try await run(config, handler: handler)
             let status = try await runtime.sandboxStatus(id)
             var sandbox = Sandbox()
@@ -329,6 +330,16 @@ package final class PodExecutor: Sendable {
         } catch {
             return .sandboxFailed(message: "\(error)")
         }
+    }
+
+    /// The runtime passes these annotations to a CNI plugin, which Tern's network has only if an operator added it.
+    private func warnOfBandwidth(_ context: PodContext) throws {
+        let keys = ["kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth"]
+        guard let key = keys.first(where: { context.pod.annotations[$0] != nil }), let file = configuration.networkFile,
+            Files.exists(file), try !Files.text(file).contains("\"bandwidth\"")
+        else { return }
+        let message = "the annotation \(key) has no effect: \(file) on this node has no plugin \"bandwidth\""
+        tell(context, nil, true, "BandwidthNotLimited", message)
     }
 
     /// Other handlers may have another driver, which is no fault of the node.

@@ -20,6 +20,8 @@ package struct KubeletConfiguration: Sendable {
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
     /// Why pods have no network; nil: they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
+    /// The CNI configuration that the worker writes. The file is absent if pods use another network.
+    package var networkFile: String?
     package var clusterDNS = ["10.96.0.10"]
     package var clusterDomain = "cluster.local"
     package var allowedSysctls = AllowedSysctls()

@@ -7,7 +7,7 @@ package struct NetworkFile: Sendable {
     package static let directory = "/etc/cni/net.d"
     private static let bytesMax = 1 << 20
 
-    private let path: String
+    let path: String
     private let logger: Logger
 
     package init(in directory: String = Self.directory, logger: Logger) {
