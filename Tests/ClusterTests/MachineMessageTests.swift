@@ -25,6 +25,36 @@ struct MachineMessageTests {
         #expect(!Files.exists("\(cluster.folder)/1/data"))
     }
 
+    @Test func `a second tern up names the first one and changes nothing`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        try Files.makeDirectory("\(cluster.folder)/.tern")
+        let output = cluster.run("env -C \(cluster.folder) flock .tern/lock \(TernProgram.command) up")
+        #expect(output.contains("another 'tern up' runs in \(cluster.folder)"), "\(output)")
+        #expect(Files.names(in: "\(cluster.folder)/.tern") == ["lock"])
+    }
+
+    @Test func `the doctor finds a missing default route before the machine has joined`() {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let output = cluster.run("env -C \(cluster.folder) \(TernProgram.command) doctor \(cluster.places(1))")
+        #expect(output.contains("trouble default route: there is none"), "\(output)")
+    }
+
+    @Test func `the doctor repeats the reason of a master that lost its store, and names tern restore`() {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        _ = cluster.tern(1, "init --name m1 --advertise-address 10.99.0.1 @ -- --bind-address 10.99.0.1")
+        cluster.start(1)
+        #expect(cluster.hasVoters(1) && Shell.succeeds("[ -s \(cluster.folder)/1/data/pki/cluster ]"))
+        cluster.stop(1)
+        Shell.remove("\(cluster.folder)/1/data/store")
+        cluster.start(1)
+        #expect(Shell.succeeds("grep -q 'not joined yet' \(cluster.folder)/m1.log"))
+        let output = cluster.tern(1, "doctor @")
+        #expect(output.contains("its store is empty") && output.contains("'tern restore /var/backups"), "\(output)")
+    }
+
     @Test func `a clock that differs by more than a minute is named with its direction`() {
         let (date, time) = ("Thu, 01 Jan 2026 00:00:00 GMT", 1_767_225_600.0)
         #expect(ClockDifference(date: date, now: time + 60).map { $0.trouble == nil } == true)
