@@ -121,7 +121,7 @@ struct KubeletEffectTests {
             let wanted = pod(["name": "c", "image": "img", "imagePullPolicy": "IfNotPresent", "ports": ports])
             _ = await start(bench, wanted)
             let text = bench.runtime.state.withLock { $0.configs["id-c"]?.annotations["io.kubernetes.container.ports"] }
-            #expect(try JSON.parse(try #require(text)) == ports)
+            #expect(text == ports.text)
         }
     }
 
