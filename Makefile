@@ -73,9 +73,14 @@ flags: ## write docs/flags.md from the help texts
 	$(call quietly,--build-tests)
 	UPDATE=1 swift test $(SWIFT_FLAGS) --skip-build --disable-testable-imports --filter 'HelpTests/.*the page of flags'
 
-sim: ## run the simulator: SEED=n COUNT=n WEATHER=name
+sim: ## simulate the store: SEED=n COUNT=n WEATHER=name; or a whole cluster: CLUSTER=1 SEED=n COUNT=n ROUNDS=n
+ifeq ($(CLUSTER),1)
+	$(call quietly,--product tern-sim)
+	.build/release/tern-sim --seed $(SEED) --count $(COUNT) $(addprefix --rounds ,$(ROUNDS))
+else
 	$(call quietly,--product tern)
 	.build/release/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
+endif
 
 chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || { echo "installing faketime, for clocks that are wrong"; \

@@ -15,6 +15,17 @@ let strict: [SwiftSetting] = [
 /// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
 let stamp = (Context.environment["TERN_BUILD"] ?? "").filter { $0.isLetter || $0.isNumber || $0 == " " }
 
+/// The programs contain Swift's runtime, so they start on a machine without Swift.
+let staticRuntime: LinkerSetting = .unsafeFlags([
+    "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU",
+    "-lswiftSynchronization"
+])
+
+/// The functions that `chaos/CVirtual` replaces in the program `tern-sim`.
+let virtualized = [
+    "clock_gettime", "swift_stdlib_random", "swift_dispatchEnqueueGlobal", "swift_dispatchEnqueueWithDeadline"
+]
+
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let embedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let tls: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
@@ -64,6 +75,7 @@ let package = Package(
     products: [
         .executable(name: "tern", targets: ["tern", "CBuildStamp"]),
         .executable(name: "chaos", targets: ["chaos"]),
+        .executable(name: "tern-sim", targets: ["ClusterSimulation"]),
         .executable(name: "bench", targets: ["bench"])
     ],
     dependencies: [
@@ -196,41 +208,35 @@ let package = Package(
                 logging, nio, posix
             ],
             path: "Sources/tern", exclude: ["README.md", "Scripts"], swiftSettings: strict,
-            linkerSettings: [
-                .unsafeFlags([
-                    "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections",
-                    "-l_FoundationICU", "-lswiftSynchronization"
-                ])
-            ]),
+            linkerSettings: [staticRuntime]),
         // Chaos
         .target(name: "ChaosCore", path: "chaos/ChaosCore", swiftSettings: strict),
         .target(
             name: "Simulation", dependencies: ["Raft", "KVCore", "KVDisk", "CSQLite"], path: "chaos/Simulation",
             exclude: ["README.md"],
             swiftSettings: strict),
+        .target(name: "CVirtual", path: "chaos/CVirtual"),
+        .executableTarget(
+            name: "ClusterSimulation",
+            dependencies: [
+                "API", "APIServer", "Access", "Objects", "Controllers", "Scheduler", "Kubelet", "NodeHost", "Pods",
+                "CRI", "KVCore", "KVReplica", "Raft", "NetHTTP", "NetPKI", "System", "CVirtual", arguments, logging, nio
+            ],
+            path: "chaos/ClusterSimulation", exclude: ["README.md"], swiftSettings: strict,
+            linkerSettings: [staticRuntime, .unsafeFlags(virtualized.flatMap { ["-Xlinker", "--wrap=\($0)"] })]),
         .executableTarget(
             name: "chaos",
             dependencies: [
                 "ChaosCore", "API", "APIClient", "NetHTTP", "NetPKI", "Worker", arguments, crypto, logging, nio, posix
             ],
             path: "chaos/chaos", swiftSettings: strict,
-            linkerSettings: [
-                .unsafeFlags([
-                    "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections",
-                    "-l_FoundationICU", "-lswiftSynchronization"
-                ])
-            ]),
+            linkerSettings: [staticRuntime]),
         // Bench
         .executableTarget(
             name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix, ssl],
             path: "bench/bench",
             swiftSettings: strict,
-            linkerSettings: [
-                .unsafeFlags([
-                    "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections",
-                    "-l_FoundationICU", "-lswiftSynchronization"
-                ])
-            ]),
+            linkerSettings: [staticRuntime]),
         // Tests
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
         .target(name: "TestDisk", dependencies: ["Worker"], path: "Tests/TestDisk", swiftSettings: strict),
@@ -282,7 +288,7 @@ let package = Package(
                 "NetPKI", "NetBalancer", "NetPlaces", "Protobuf", "Tracing", "CLinux", nio, posix, logging
             ]),
         tests("ChaosTests", ["ChaosCore"]),
-        tests("SimulationTests", ["Simulation", "KVCore", "KVDisk", "Raft"]),
+        tests("SimulationTests", ["TestSupport", "Simulation", "KVCore", "KVDisk", "Raft"]),
         tests(
             "ClusterTests",
             [

@@ -1,6 +1,8 @@
 // `tern sim`: simulates whole clusters of the replicated store under faults, from a seed, in one thread.
 import ArgumentParser
+import Glibc
 import Simulation
+import System
 
 struct SimCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -15,8 +17,11 @@ struct SimCommand: ParsableCommand {
     var weather = Weather.mixed
     @Flag(help: "Print every message of a run that violates an invariant.")
     var trace = false
+    @Flag(help: "Simulate masters, nodes and users instead of the store. Takes --seed and --count; needs tern-sim.")
+    var cluster = false
 
     func run() throws {
+        if cluster { return try simulateCluster() }
         let report = Simulation.run(first: seed, count: Int(clamping: count), steps: steps, weather: weather)
         say("\(report)")
         if report.violation != nil {
@@ -26,6 +31,17 @@ struct SimCommand: ParsableCommand {
         let rare = report.quiet(below: Report.rareMin)
         guard isWhole, !rare.isEmpty else { return }
         complain("the run fails: these occurred fewer than \(Report.rareMin) times: \(rare.joined(separator: ", "))")
+        throw ExitCode.failure
+    }
+
+    /// That simulation replaces the clocks and threads of its process, so it is a program of its own.
+    private func simulateCluster() throws {
+        let program = Files.parent(of: Files.readLink("/proc/self/exe") ?? "") + "/tern-sim"
+        let arguments = [program, "--seed", "\(seed)", "--count", "\(count)"]
+        execv(program, arguments.map { strdup($0) } + [nil])
+        complain(
+            "\(program) does not start: \(String(cString: strerror(errno))). It is not in the package; in Tern's source "
+                + "tree, run: make sim CLUSTER=1")
         throw ExitCode.failure
     }
 

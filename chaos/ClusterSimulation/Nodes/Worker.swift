@@ -1,0 +1,61 @@
+// A simulated worker machine: its runtime, its network and its kubelet. n1 and n2 have the label `disk=ssd`; n4 has a
+// taint that no app tolerates.
+import API
+import NodeHost
+
+final class Worker: @unchecked Sendable {
+    static let milliCPU: Int64 = 4000
+
+    let machine: Machine
+    let runtime: Runtime
+    let labels: [String: String]
+    let isTainted: Bool
+    /// The number of faults that cut it off now.
+    var cuts = 0
+    /// Raised by each loss of power.
+    private(set) var boot = 0
+    private var stops = 0
+    /// nil: no kubelet runs.
+    private var killKubelet: (() -> Void)?
+
+    init(_ index: Int) {
+        machine = Machine(nodeName(index))
+        runtime = Runtime(number: index)
+        labels = index < 2 ? ["disk": "ssd"] : [:]
+        isTainted = index == 3
+    }
+
+    var name: String { machine.name }
+
+    /// Starts the kubelet, once each `stop` has had its `start`. `launch` returns the function that kills it.
+    func start(_ launch: () -> () -> Void) {
+        stops = max(0, stops - 1)
+        if stops == 0 { killKubelet = machine.run(launch) }
+    }
+
+    func stop(losesPower: Bool) {
+        stops += 1
+        killKubelet?()
+        killKubelet = nil
+        guard losesPower else { return }
+        boot += 1
+        machine.run { runtime.losePower() }
+    }
+
+    var configuration: KubeletConfiguration {
+        var configuration = KubeletConfiguration(nodeName: name, nodeIPs: ["192.0.2.\(name.dropFirst())"])
+        configuration.labels = labels
+        if isTainted { configuration.taints = [("dedicated", "others", "NoSchedule")] }
+        return configuration
+    }
+
+    /// Its state, for a story.
+    var knowledge: String {
+        var facts = [killKubelet == nil ? "no kubelet" : "kubelet runs"]
+        if cuts > 0 { facts.append("cut off") }
+        if machine.clockAhead != 0 { facts.append("clock off by \(secondsText(machine.clockAhead))") }
+        let names = runtime.running.map(\.pod.name)
+        facts.append(names.isEmpty ? "no container" : "containers of \(names.joined(separator: " "))")
+        return "\(name): \(facts.joined(separator: ", "))"
+    }
+}

@@ -1,0 +1,135 @@
+// One thing that a user does or that goes wrong. A step names its targets by role or by a number, so it stays valid when
+// other steps of its script are left out.
+import API
+
+enum Action: Sendable {
+    case deploy(App)
+    case scale(App, Int64)
+    case roll(App, ImageKind)
+    /// `policy` is the propagation policy. The app's Service is deleted too.
+    case delete(App, policy: String)
+    /// `pod` counts among the app's pods, here and in the next three cases.
+    case deletePod(App, pod: Int)
+    /// Takes a pod from its controller by removing its label.
+    case relabel(App, pod: Int)
+    /// Adds a finalizer to a pod and deletes the pod.
+    case hold(App, pod: Int)
+    case crashContainer(App, pod: Int)
+    /// Asks for the eviction of each pod of the app.
+    case evict(App)
+    case drain(node: Int)
+    /// Deletes the Node object, whether its machine runs or not.
+    case deleteNode(Int)
+    case deleteNamespace
+    /// Two users ask for the same cluster IP and node port, through different masters.
+    case claimAddress
+}
+
+/// A master, named by its role at the time of the step.
+enum MasterRole: String, CaseIterable, Sendable {
+    case leader = "the leader"
+    case follower = "a follower"
+    case followers = "both followers"
+}
+
+enum Fault: Sendable {
+    /// The process is killed after this many further writes of the controllers and the scheduler.
+    case kill(MasterRole, afterWrites: Int)
+    case cutOff(MasterRole)
+    /// The master's disk hangs.
+    case stall(MasterRole)
+    /// The disks of a majority hang, so nothing commits.
+    case holdCommits
+    /// Leadership moves although every master is well.
+    case election
+    /// The watches of one kind deliver nothing to the master's loops.
+    case lag(MasterRole, GroupVersionResource)
+    case masterClock(MasterRole, ahead: Milliseconds)
+    case nodeClock(Int, ahead: Milliseconds)
+    case cutOffNode(Int)
+    /// The node comes back without running containers.
+    case powerOff(node: Int)
+    case killKubelet(node: Int)
+    /// The runtime loses its containers and their records.
+    case runtimeForgets(node: Int)
+    /// A webhook for new pods does not answer.
+    case webhookHangs
+    /// Requests and answers of kubelets, users and the volume driver are lost or late.
+    case lossyNetwork
+
+    /// Whether the control plane may be late or unable to act while the fault lasts.
+    var disturbsMasters: Bool {
+        switch self {
+        case .nodeClock, .cutOffNode, .powerOff, .killKubelet, .runtimeForgets, .webhookHangs: false
+        default: true
+        }
+    }
+}
+
+struct Step: Sendable {
+    enum Content: Sendable {
+        case action(Action)
+        case fault(Fault, lasts: Milliseconds)
+    }
+
+    /// The step's place in the whole script of its seed.
+    var number = 0
+    var round: Int
+    /// Since the start of the round.
+    var time: Milliseconds
+    var content: Content
+
+    var text: String {
+        switch content {
+        case .action(let action): action.text
+        case .fault(let fault, let lasts): "\(fault.text), for \(secondsText(lasts))"
+        }
+    }
+}
+
+func secondsText(_ time: Milliseconds) -> String {
+    "\(time < 0 ? "-" : "")\(abs(time) / 1000).\(String(1000 + abs(time) % 1000).dropFirst()) s"
+}
+
+func nodeName(_ index: Int) -> String { "n\(index + 1)" }
+
+extension Action {
+    var text: String {
+        switch self {
+        case .deploy(let app): "a user deploys \(app.name)"
+        case .scale(let app, let size): "a user scales \(app.name) to \(size)"
+        case .roll(let app, let image): "a user gives \(app.name) a new image (\(image.rawValue))"
+        case .delete(let app, let policy): "a user deletes \(app.name) (\(policy))"
+        case .deletePod(let app, _): "a user deletes a pod of \(app.name)"
+        case .relabel(let app, _): "a user removes the label of a pod of \(app.name)"
+        case .hold(let app, _): "a user adds a finalizer to a pod of \(app.name) and deletes the pod"
+        case .crashContainer(let app, _): "a container of \(app.name) crashes"
+        case .evict(let app): "a user evicts every pod of \(app.name)"
+        case .drain(let node): "a user drains \(nodeName(node))"
+        case .deleteNode(let node): "a user deletes the Node \(nodeName(node))"
+        case .deleteNamespace: "a user deletes the namespace"
+        case .claimAddress: "two users ask for the same Service address"
+        }
+    }
+}
+
+extension Fault {
+    var text: String {
+        switch self {
+        case .kill(let role, let writes): "\(role.rawValue): killed after \(writes) further writes of the loops"
+        case .cutOff(let role): "\(role.rawValue): cut off from the other masters"
+        case .stall(let role): "\(role.rawValue): the disk hangs"
+        case .holdCommits: "the disks of a majority hang"
+        case .election: "leadership moves"
+        case .lag(let role, let resource): "\(role.rawValue): the watch of \(resource.resource) lags"
+        case .masterClock(let role, let ahead): "\(role.rawValue): the clock is off by \(secondsText(ahead))"
+        case .nodeClock(let node, let ahead): "\(nodeName(node)): the clock is off by \(secondsText(ahead))"
+        case .cutOffNode(let node): "\(nodeName(node)): cut off from the masters"
+        case .powerOff(let node): "\(nodeName(node)): without power"
+        case .killKubelet(let node): "\(nodeName(node)): the kubelet is dead"
+        case .runtimeForgets(let node): "\(nodeName(node)): the runtime forgets its containers"
+        case .webhookHangs: "a webhook for pods hangs"
+        case .lossyNetwork: "the network loses and delays requests and answers"
+        }
+    }
+}

@@ -1,0 +1,145 @@
+// Mistakes that the simulation can plant between a correct part and its API server: the part then sees or sends what a
+// faulty one would. The tests demand that each is found by its law, which shows that the laws and the faults work.
+import API
+import KVCore
+
+enum Mistake: String, CaseIterable, Sendable {
+    // Tern had these.
+    case newLeaderTrustsOldCaches, orphansAreCollected, kubeletIgnoresForeignConditions, endpointsOutliveService
+    case jobEndsBeforeItsStart, unknownOutcomeCountsAsFailure
+    // Leadership and caches.
+    case formerLeaderGoesOn, noExpectations, collectorTrustsCache, storeIgnoresGuards
+    // Controllers.
+    case rolloutIgnoresSurge, jobKeepsFinalizers, jobPodsAreUntracked, budgetAllowsTooMany, deletionIsForced
+    case finalizersAreStripped, rangeIsReused, volumeSeemsShared, silentNodeStaysReady, statusNeverMatches
+    case daemonMissesDeletions
+    // The scheduler and the kubelet.
+    case schedulerIgnoresRequests, schedulerIgnoresTaints, schedulerIgnoresAffinity, kubeletMissesDeletions
+
+    /// The law that must find it.
+    var law: Law {
+        switch self {
+        case .newLeaderTrustsOldCaches, .unknownOutcomeCountsAsFailure, .formerLeaderGoesOn, .noExpectations,
+            .rolloutIgnoresSurge:
+            .podCount
+        case .orphansAreCollected, .collectorTrustsCache, .finalizersAreStripped: .ownership
+        case .kubeletIgnoresForeignConditions, .endpointsOutliveService, .jobEndsBeforeItsStart, .daemonMissesDeletions,
+            .kubeletMissesDeletions:
+            .settles
+        case .storeIgnoresGuards, .rangeIsReused: .oneAddress
+        case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
+        case .budgetAllowsTooMany: .budget
+        case .deletionIsForced: .oneOrdinal
+        case .volumeSeemsShared: .oneWriter
+        case .silentNodeStaysReady: .deadEndpoint
+        case .statusNeverMatches: .rests
+        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity: .placement
+        }
+    }
+
+    /// The part that makes it.
+    var role: Writer.Role {
+        switch self {
+        case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions: .kubelet
+        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity: .scheduler
+        default: .controllers
+        }
+    }
+
+    // MARK: requests
+
+    func send(_ request: Request, through route: any Route, in world: World) async -> Reply {
+        if let reply = invented(for: request, route, world) { return reply }
+        if self == .finalizersAreStripped, request.verb == .delete, request.resource == .pods {
+            var strip = request
+            (strip.verb, strip.body) = (.patch, ["metadata": ["finalizers": []]])
+            _ = await route.send(strip)
+        }
+        switch await route.send(altered(request)) {
+        case .failure(let error):
+            guard self == .unknownOutcomeCountsAsFailure, error.code == 504 else { return .failure(error) }
+            return .failure(Status.internalError("nothing was written"))
+        case .success(var answer):
+            if self == .noExpectations, request.createsPod { answer.object["metadata", "resourceVersion"] = "1" }
+            answer.list.items = answer.list.items.map { shown($0, of: request.resource) }
+            return .success(answer)
+        }
+    }
+
+    /// An answer to a request that does not reach the server.
+    private func invented(for request: Request, _ route: any Route, _ world: World) -> Reply? {
+        let nothing = Reply.success(Answer(list: ObjectList(items: [], resourceVersion: "0")))
+        switch (self, request.verb) {
+        case (.newLeaderTrustsOldCaches, .bookmarks): return nothing
+        case (.orphansAreCollected, .list) where request.namespace != nil && request.listing == ListOptions():
+            return world.truth.get(.namespaces, App.namespace)?.isBeingDeleted == true ? nil : nothing
+        case (.endpointsOutliveService, .delete) where request.resource == .endpoints: return nothing
+        case (.collectorTrustsCache, .get) where request.resource.group == "apps":
+            let isLate = (route as? InnerRoute)?.master.lagging.contains(request.resource) == true
+            return isLate ? .failure(Status.notFound(request.resource, request.name)) : nil
+        case (.jobKeepsFinalizers, .patch) where request.body.text.contains("job-tracking"):
+            return timeline.chance.happens(percent: 30) ? nothing : nil
+        case (.silentNodeStaysReady, .update), (.silentNodeStaysReady, .patch):
+            return request.subresource == "status" && [.nodes, .pods].contains(request.resource) ? nothing : nil
+        default: return nil
+        }
+    }
+
+    private func altered(_ given: Request) -> Request {
+        var request = given
+        switch self {
+        case .jobEndsBeforeItsStart where request.resource == .jobs && request.body["status", "completionTime"] != nil:
+            request.body["status", "completionTime"] = .string(Timestamp.seconds(Int64(Timestamp.nowSeconds() * 1000)))
+        case .jobPodsAreUntracked where request.createsPod: request.body["metadata", "finalizers"] = nil
+        case .budgetAllowsTooMany where request.resource == .podDisruptionBudgets && request.verb == .update:
+            request.body["status", "disruptionsAllowed"] = .int(Int64(given.body.number("status", "currentHealthy")))
+        case .deletionIsForced where request.resource == .pods: request.deletion.gracePeriodSeconds = 0
+        case .rangeIsReused where request.body["spec", "podCIDR"] != nil && request.verb == .patch:
+            (request.body["spec", "podCIDR"], request.body["spec", "podCIDRs"]) = ("10.244.0.0/24", ["10.244.0.0/24"])
+        case .statusNeverMatches where request.resource == .replicaSets && request.subresource == "status":
+            request.body["status", "fullyLabeledReplicas"] = .int(timeline.chance.number(0...1))
+            request.body["status", "terminatingReplicas"] = .int(timeline.now)
+        default: break
+        }
+        return request
+    }
+
+    /// The transaction that the store executes.
+    func altered(_ txn: Txn) -> Txn {
+        var txn = txn
+        let isService = txn.compares.contains {
+            String(decoding: $0.range.lower.bytes, as: UTF8.self).contains("/first")
+        }
+        if self == .storeIgnoresGuards, isService { txn.compares = [] }
+        return txn
+    }
+
+    // MARK: watches
+
+    /// nil: the part does not get the event.
+    func shown(_ event: WatchEvent, of resource: GroupVersionResource) -> WatchEvent? {
+        switch event {
+        case .added(let object): .added(shown(object, of: resource))
+        case .modified(let object):
+            self == .kubeletMissesDeletions && object.isBeingDeleted ? nil : .modified(shown(object, of: resource))
+        case .deleted(let object): self == .daemonMissesDeletions && object.ownerKind == "DaemonSet" ? nil : event
+        case .bookmark: event
+        }
+    }
+
+    private func shown(_ given: JSON, of resource: GroupVersionResource) -> JSON {
+        var object = given
+        switch (self, resource) {
+        case (.kubeletIgnoresForeignConditions, .pods): object["metadata", "resourceVersion"] = ""
+        case (.rolloutIgnoresSurge, .deployments) where object["spec", "strategy", "rollingUpdate"] != nil:
+            object["spec", "strategy", "rollingUpdate", "maxSurge"] = "100%"
+        case (.volumeSeemsShared, .persistentVolumes):
+            object["spec", "accessModes"] = ["ReadWriteOnce", "ReadWriteMany"]
+        case (.schedulerIgnoresRequests, .pods): object["spec", "containers"] = [["name": "main"]]
+        case (.schedulerIgnoresAffinity, .pods) where object.ownerKind != "DaemonSet": object["spec", "affinity"] = nil
+        case (.schedulerIgnoresTaints, .nodes): object["spec", "taints"] = nil
+        default: break
+        }
+        return object
+    }
+}
