@@ -1,6 +1,6 @@
-// `ObjectClient` over HTTPS: what kubelet, proxy, DNS and outside tools use to reach any master. One connection pool,
-// several servers: a server that cannot be reached is left for the next one. It must never repeat a write whose outcome
-// is not known.
+// The HTTPS implementation of `ObjectClient`, used by the kubelet, the proxy, DNS and command-line tools. It has one
+// connection pool for several masters, and fails over to the next master when one is unreachable. It must never retry a
+// write whose outcome is unknown.
 import API
 import Logging
 import NIOCore
@@ -14,12 +14,12 @@ package struct RESTClientConfiguration: Sendable {
     /// `https://host:port` of the balancer, or of each master.
     package var servers: [String]
     package var tls: ClientTLS?
-    /// A file with a bearer token, read again as it is rotated.
+    /// A file with a bearer token; it is reread when the token is rotated.
     package var tokenFile: String?
     package var userAgent = "tern"
-    /// For each request but watches.
+    /// The timeout of every request except watches.
     package var timeout: TimeAmount = .seconds(30)
-    /// How long a watch is asked to last; a random share is added, so that not all end together.
+    /// The requested duration of a watch. Random jitter is added, so that watches do not all end together.
     package var watchSeconds = 300
 
     package init(servers: [String], tls: ClientTLS? = nil, tokenFile: String? = nil) {
@@ -50,7 +50,7 @@ package final class RESTClient: ObjectClient {
         endpoints = Mutex((try Self.endpoints(configuration.servers), 0))
     }
 
-    /// Uses other servers from now on; requests under way go on.
+    /// Switches to other servers; requests in flight continue.
     package func replace(servers: [String]) throws(HTTPClientError) {
         let parsed = try Self.endpoints(servers)
         endpoints.withLock { $0 = (parsed, 0) }
@@ -73,7 +73,7 @@ package final class RESTClient: ObjectClient {
         return parsed
     }
 
-    /// Any request to the server, as it is: for `/version`, logs and what has no object. The answer is whole.
+    /// Sends a request that is not about an object, such as `/version` or logs, and returns the complete response.
     package func raw(
         _ method: String, _ target: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer()
     ) async throws(StatusError) -> HTTPClientResponse {

@@ -1,4 +1,4 @@
-// Counts a client's requests, under upstream's names.
+// Request metrics of the API client, with client-go's metric names.
 import NetHTTP
 
 struct RESTClientMetrics: Sendable {
@@ -14,7 +14,7 @@ struct RESTClientMetrics: Sendable {
             labels: ["host", "verb"], buckets: [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60])
     }
 
-    /// `status` nil: no answer came.
+    /// Records a request. `status` is nil if no response arrived.
     func note(_ method: String, _ endpoint: HTTPEndpoint, status: Int?, since start: ContinuousClock.Instant) {
         let host = "\(endpoint.host):\(endpoint.port)"
         requests.add(1, [status.map { "\($0)" } ?? "<error>", host, method])

@@ -1,4 +1,4 @@
-// URLs of requests: paths and queries with what needs escaping escaped. Pure.
+// Builds the URL paths and queries of API requests, with percent-encoding. No I/O.
 import API
 import NetHTTP
 
@@ -6,7 +6,7 @@ enum Target {
     static func path(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String? = nil, _ subresource: String? = nil
     ) -> String {
-        // A metric's name stands in the place of a resource or a subresource, and may hold any character but `/`.
+        // A metric's name takes the position of a resource or subresource, and may contain any character except `/`.
         let encoded = GroupVersionResource(resource.group, resource.version, percentEncode(resource.resource))
         return encoded.path(
             namespace: namespace.map { percentEncode($0) }, name: name.map { percentEncode($0, keeping: ":*") },

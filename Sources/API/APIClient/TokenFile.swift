@@ -2,7 +2,7 @@
 import NetPKI
 import Synchronization
 
-/// Reads the file again when it was not looked at for a while.
+/// Caches the token, and rereads the file periodically.
 final class TokenFile: Sendable {
     static let freshFor: Duration = .seconds(10)
 
@@ -11,7 +11,7 @@ final class TokenFile: Sendable {
 
     init(_ path: String) { self.path = path }
 
-    /// The token; the last good one while the file cannot be read; nil when it never could.
+    /// The current token, or the last good one while the file is unreadable. nil if it was never readable.
     var token: String? {
         let now = ContinuousClock.now
         return cached.withLock { cached in

@@ -1,5 +1,6 @@
-// A watch's body, one JSON object a line, pulled by its reader: while nobody pulls, the socket is not read.
-// A line has a limit; an ERROR event becomes a thrown Status; a lost connection is the end of the stream.
+// Decodes the body of a watch response, which has one JSON object per line. The socket is read only when the consumer
+// asks for an event (backpressure). Lines have a size limit, an ERROR event is thrown as a Status, and a lost
+// connection ends the stream.
 import API
 import NIOCore
 import NetHTTP

@@ -1,5 +1,5 @@
-// Selectors of devices (`ResourceClaim`, `DeviceClass`): expressions over one variable, `device`, with the attributes
-// and capacities by their domain. The API server checks them, the scheduler evaluates them. Pure.
+// CEL device selectors of `ResourceClaim` and `DeviceClass`. They have one variable, `device`, whose attributes and
+// capacities are grouped by domain. The API server validates selectors, and the scheduler evaluates them. No I/O.
 import API
 
 /// A device as selectors read it.

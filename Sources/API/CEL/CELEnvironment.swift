@@ -1,5 +1,5 @@
-// The variables, functions and language rules that expressions may use. A value: each change returns another
-// environment. Only compiling needs an environment; a compiled program runs without one.
+// The CEL environment: the variables, functions and language rules that expressions may use. It is immutable: each
+// change returns a new environment. Only compiling needs an environment; a compiled program runs without one.
 import API
 
 package struct CELEnvironment: Sendable {
@@ -34,8 +34,8 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// Estimates look up the sizes of all values from this variable on, also of those that begin elsewhere. Upstream does
-    /// so for the rules of schemas, and definitions that people install rely on the result.
+    /// Makes cost estimates resolve the size of every value relative to this variable, even of values with another
+    /// root. Kubernetes does this for schema rules, and existing CRDs rely on the resulting estimates.
     package func measuringAll(from name: String) -> CELEnvironment {
         var changed = self
         changed.measuredRoot = name

@@ -1,4 +1,4 @@
-// A compiled expression. Running it does not change it, so that all threads can share one program.
+// A compiled CEL expression. It is immutable, so all threads can share one program.
 import API
 
 package struct CELProgram: Sendable {

@@ -1,5 +1,5 @@
-// Answers requests for the logs of this process's components, on the path on which kubelets answer for containers. The
-// components are shown as pods `<component>-<host>` of kube-system.
+// Serves the logs of this process's components, which appear as pods `<component>-<host>` in kube-system. The URL path
+// is the one that kubelets use for container logs.
 import API
 import NIOCore
 import NetHTTP
@@ -18,7 +18,7 @@ package struct ComponentLogs: Sendable {
         self.components = components
     }
 
-    /// The component that a path names; nil: none of this process.
+    /// The component that a URL path refers to; nil if it is not part of this process.
     package func component(of path: String) -> String? {
         guard path.hasPrefix(Self.prefix) else { return nil }
         let names = path.dropFirst(Self.prefix.count).split(separator: "/", omittingEmptySubsequences: false)

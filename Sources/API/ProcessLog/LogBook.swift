@@ -1,5 +1,5 @@
-// The last log lines of this process, for `kubectl logs` of its components. Its size is bounded: the oldest lines go
-// first. Readers ask again for newer lines; nothing waits for them.
+// An in-memory buffer of this process's latest log lines, for `kubectl logs` on its components. When it is full, the
+// oldest lines are dropped. Readers poll for new lines and never block writers.
 import Synchronization
 
 package struct LogLine: Hashable, Sendable {
@@ -17,14 +17,14 @@ package struct LogLine: Hashable, Sendable {
 }
 
 package final class LogBook: Sendable {
-    /// The book of this process.
+    /// The size limit of the buffer.
     package static let bytesMax = 4 << 20
-    /// The memory of a line besides its text.
+    /// The memory overhead of one line.
     private static let lineBytes = 64
 
     private struct State {
         var lines: [LogLine] = []
-        /// The place of the oldest line that is kept.
+        /// The array index of the oldest retained line.
         var head = 0
         /// The number of the line at `head`; numbers are never used again.
         var first: UInt64 = 0
@@ -51,7 +51,7 @@ package final class LogBook: Sendable {
         }
     }
 
-    /// The lines of a component and of the process as a whole, from a number on; `next` is the number to go on with.
+    /// The lines of a component and of the process as a whole, starting at a line number. Pass `next` to the next call.
     package func lines(of component: String, from number: UInt64 = 0) -> (lines: [LogLine], next: UInt64) {
         state.withLock { state in
             let next = state.first + UInt64(state.lines.count - state.head)

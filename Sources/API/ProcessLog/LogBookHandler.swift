@@ -1,5 +1,5 @@
-// Writes what a logger says into the book. Used beside the handler for standard error. The metadata `component` names
-// the part of the process.
+// A log handler that copies log lines into the `LogBook`, in addition to the handler for standard error. The metadata
+// key `component` names the part of the process.
 import API
 import Logging
 

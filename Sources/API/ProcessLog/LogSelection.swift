@@ -1,4 +1,4 @@
-// The lines that a request for logs wants, with the parameters of the pods' subresource `log`. Pure.
+// Selects log lines according to the query parameters of the `pods/log` subresource. No I/O.
 import API
 import NetHTTP
 

@@ -1,6 +1,5 @@
-// The byte forms of our own formats: little-endian fixed words, varints and length-prefixed bytes, in one growing
-// array. The reader checks every bound: whatever bytes arrive, it answers a value or throws `DecodeError`, and never
-// traps.
+// Binary encoding primitives of the store's formats: little-endian integers, varints and length-prefixed bytes. The
+// reader checks all bounds: for any input it returns a value or throws `DecodeError`, and never traps.
 
 /// The bytes are malformed.
 package struct DecodeError: Error, Hashable, Sendable {
@@ -25,7 +24,7 @@ package struct ByteWriter: Sendable {
         bytes.append(UInt8(rest))
     }
 
-    /// Zigzag.
+    /// Writes a signed number in zigzag encoding.
     package mutating func put(_ value: Int64) { put(UInt64(bitPattern: (value << 1) ^ (value >> 63))) }
     package mutating func put(count: Int) { put(UInt64(count)) }
 
@@ -105,7 +104,7 @@ package struct ByteReader: Sendable {
         return Int64(bitPattern: raw >> 1) ^ -Int64(bitPattern: raw & 1)
     }
 
-    /// A count of things that take at least one byte each.
+    /// Reads the element count of a list whose elements take at least one byte each.
     package mutating func count() throws(DecodeError) -> Int {
         let raw = try unsigned()
         guard raw <= UInt64(remaining) else { throw DecodeError() }

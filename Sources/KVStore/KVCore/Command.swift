@@ -1,18 +1,17 @@
-// The commands in Raft entries, and their byte form. The proposer encodes a `ClientProposal`; the leader puts the
-// format version and log time before it when it appends. Entries carry the cluster's committed version, which is raised
-// when every member has said that it understands the next one; a program that meets an unknown version stops instead of
-// guessing.
+// The commands in Raft entries, and their binary encoding. The proposer encodes a `ClientProposal`, and the leader
+// prepends the format version and the log time (the store's replicated clock). The cluster raises the format version
+// once every member supports the next one. A member that meets an unknown version stops.
 import Raft
 
 /// One command of the log.
 package enum Command: Hashable, Sendable {
     case txn(Txn)
     case compact(Revision)
-    /// `id` none: the state machine picks one.
+    /// If `id` is `.none`, the state machine picks an ID.
     case grantLease(LeaseID, ttlMilliseconds: Int64)
     case revokeLease(LeaseID)
     case keepAlive([LeaseID])
-    /// From the leader: each is removed when its deadline has passed in log time.
+    /// Proposed by the leader: removes each of these leases whose deadline has passed in log time.
     case expireLeases([LeaseID])
     case openSession
     case expireSessions([ClientID], idleMilliseconds: Int64)
@@ -20,11 +19,11 @@ package enum Command: Hashable, Sendable {
     case tick
     case setMember(Member)
     case removeMember(PeerID)
-    /// From the leader: entries may be of this version from now on. Its own entry already is.
+    /// Proposed by the leader: raises the entry format version, starting with this entry.
     case raiseVersion(UInt8)
 }
 
-/// A command with the identity that makes it execute once.
+/// A command with the ID that deduplicates its retries.
 package struct ClientProposal: Hashable, Sendable {
     package var id: ProposalID
     package var command: Command
@@ -42,7 +41,8 @@ package enum EntryFormat {
     package static let compressedValues: UInt8 = 2
     /// Masters encrypt values from this version on, if they are configured to.
     package static let encryptedValues: UInt8 = 3
-    /// The newest one that this program understands. A new kind of command raises it, and waits for its commit.
+    /// The newest version that this binary supports. A new kind of command needs a new version, and may be used only
+    /// once that version is committed.
     package static let newest: UInt8 = 3
 
     /// The version of an entry's data; nil where it has none.

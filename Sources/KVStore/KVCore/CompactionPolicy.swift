@@ -1,4 +1,5 @@
-// How much history the leader keeps when no client compacts. Each process has its own setting; the leader's counts.
+// Automatic compaction: how much history the store keeps when no client compacts. Each member has its own setting, and
+// the leader's applies.
 
 /// When the leader proposes a compaction.
 package enum CompactionPolicy: Hashable, Sendable {

@@ -1,8 +1,7 @@
-// Free space on the members' disks. A member reports to the leader while little is left on its own. While the members
-// with enough space are no quorum, the leader tells all of them, and proposals that make the state grow are refused.
-// Applying never refuses, since it must have the same result everywhere. A leader with little space hands leadership
-// over to a member with more. None of this is in the log: a report holds for three seconds, and space that is free
-// again counts at once.
+// Tracks low disk space across the members. A member that is low on space reports it to the leader. While the members
+// with enough space are not a quorum, the leader tells all members to refuse proposals that grow the state. Committed
+// entries are always applied, so that the members stay identical. A leader that is low on space transfers leadership.
+// The reports are not in the Raft log; each expires after three seconds.
 import Raft
 
 /// Which members have little free space, as far as known here.
@@ -10,13 +9,13 @@ struct DiskShortage: Sendable {
     static let tellMilliseconds: Int64 = 1000
     static let freshMilliseconds = 3 * tellMilliseconds
     static let handOverMilliseconds: Int64 = 5000
-    /// How long a leader waits before it hands over: other members with little space may not have reported yet.
+    /// How long a leader waits before it transfers leadership, so that other members can report low space first.
     static let hearMilliseconds = 2 * tellMilliseconds
-    /// This member's own disk, as its shell says.
+    /// Whether this member's own disk is low on space.
     var isLow = false
-    /// As a leader: other members with little space, and until when their reports hold.
+    /// On the leader: the other members that are low on space, and when their reports expire.
     private var others: [PeerID: Int64] = [:]
-    /// As a follower: growth is refused until then, as the leader said.
+    /// On a follower: the time until which growth is refused, by order of the leader.
     var refusesUntil: Int64 = .min
     /// The last report that was sent, and when.
     var told = false
@@ -55,7 +54,7 @@ extension ReplicaCore {
         state.stateBytes > limits.stateBytesMax || now < shortage.refusesUntil || (raft.isLeader && isShortOfRoom)
     }
 
-    /// For a leader: the members with enough space are no quorum.
+    /// On the leader: whether the members with enough space are fewer than a quorum.
     private var isShortOfRoom: Bool {
         shortage.isAnyLow && raft.configuration.withData.outcome { !shortage.isLow($0, own: id, at: now) } != .won
     }

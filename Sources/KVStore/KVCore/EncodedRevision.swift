@@ -1,5 +1,5 @@
-// Encoded changes, read in place: copying a million records then creates no value for each. The form is that of
-// `ByteReader.revisionEvents`. Pointers into the bytes are valid only during the call that receives them.
+// Reads encoded changes in place, so that copying a million records needs no allocation per record. The format is that
+// of `ByteReader.revisionEvents`. Pointers into the bytes are valid only during the call that receives them.
 
 /// A record whose bytes belong to another buffer.
 package struct RecordView {
@@ -25,7 +25,7 @@ package struct EventView {
     package let previous: RecordView?
 }
 
-/// The changes of one revision, encoded: one part, or more where there are many. Every part was walked once.
+/// The encoded changes of one revision, in one or more parts. Every part has been validated.
 package struct EncodedRevision: Sendable {
     package let revision: Revision
     /// The bytes after the changes of the last part.

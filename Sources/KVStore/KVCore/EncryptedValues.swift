@@ -1,17 +1,17 @@
-// Values that the store's user has encrypted before it proposed them. The store keeps the bytes as they are; a view
-// with an opener reads them as they were. Views for the etcd interface have none, so that outside clients see what the
-// disk has. Pure.
+// Reads values that the API server encrypted before it stored them. The store keeps the ciphertext. A view with a
+// `ValueOpener` decrypts on read. Views for the etcd interface have no opener, so etcd clients see the ciphertext. No
+// I/O.
 
 /// Decrypts values of views.
 package protocol ValueOpener: AnyObject, Sendable {
     /// The record with its value decrypted, or as it is when that is not possible.
     func opened(_ record: KeyValue) -> KeyValue
-    /// Whether this value is stored in another way than new ones: with an old key, or not encrypted.
+    /// Whether this value should be rewritten, because it uses an old key or is not encrypted.
     func isStale(_ record: KeyValue) -> Bool
 }
 
 extension KeyValue {
-    /// Kubernetes' mark of encrypted values.
+    /// Kubernetes' prefix of encrypted values.
     package static let encryptedPrefix = Array("k8s:enc:".utf8)
 
     package var isEncrypted: Bool {
@@ -20,7 +20,7 @@ extension KeyValue {
 }
 
 extension KVEvent {
-    /// Whether a value of it is encrypted still.
+    /// Whether one of its values is still encrypted.
     package var isEncrypted: Bool { current.isEncrypted || previous?.isEncrypted == true }
 }
 

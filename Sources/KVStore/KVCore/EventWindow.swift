@@ -1,5 +1,6 @@
-// The most recent changes, with the values they replaced: watches resume from it and past revisions are read by undoing
-// it. Limited in revisions and bytes; older changes are only on disk. It never decides what the store holds now.
+// An in-memory window of the most recent changes, with the values that they replaced. Watches resume from it, and reads
+// of past revisions undo it. It is limited in revisions and bytes; older changes are only on disk. It is never the
+// source of the current state.
 
 /// All the changes of one revision.
 package struct RevisionEvents: Hashable, Sendable {

@@ -1,5 +1,5 @@
-// An immutable snapshot of the store at one revision: what every read is served from, on any thread. It exists so that
-// reads never wait for the writer. It does not know Raft: the caller that took it decided how fresh it must be.
+// An immutable snapshot of the store at one revision. Every read is served from a view, on any thread, so reads never
+// wait for the writer. A view knows nothing about Raft: the caller decides how fresh it must be.
 
 /// The store at one revision.
 package struct KVView: Sendable {
@@ -50,7 +50,7 @@ package struct KVView: Sendable {
         return RangeResult(items: items, more: more, count: total)
     }
 
-    /// How many records a request looks at, at most; costs as little as a search.
+    /// An upper bound on the records that a request visits. Computing it costs one tree search.
     package func visits(_ request: RangeRequest) -> Int {
         if request.countOnly || request.range.single != nil { return 1 }
         let total = tree.count(request.range)
@@ -86,7 +86,7 @@ package struct KVView: Sendable {
     }
 }
 
-/// The first few of many in an order: a heap whose top is the last of them.
+/// Keeps the first N records in a sort order, in a heap whose top is the last of them.
 private struct Best {
     private var heap: [KeyValue] = []
     private let count: Int

@@ -1,5 +1,5 @@
-// How late this process runs: the time between the moment at which the shell wanted to report the clock and the moment
-// at which it could. On an overloaded machine the other members are as late, so a silent one is probably alive.
+// Measures this process's scheduling delay: how long after its planned time each timer tick ran. On an overloaded
+// machine the other members are probably delayed too, so a silent member is probably still alive.
 
 struct Lateness: Sendable {
     private struct Span: Sendable {
@@ -14,16 +14,16 @@ struct Lateness: Sendable {
     private var present = Span()
     private var last = Span()
     private var began: Int64
-    /// The planned time of the last report that was noted.
+    /// The planned time of the last recorded tick.
     private var noted = Int64.min
 
     init(now: Int64) { began = now }
 
-    /// In milliseconds: the second worst of the last five to ten seconds. One late report alone comes from a pause, for
-    /// example of a virtual machine, and says nothing about the next seconds.
+    /// The second-largest delay of the last five to ten seconds. The largest is ignored, because a single late tick
+    /// usually comes from a one-off pause, for example of a virtual machine.
     var milliseconds: Int64 { max(present.second, last.second) }
 
-    /// The report that was planned for `planned` came at `now`. More calls for the same report change nothing.
+    /// Records that the tick planned for `planned` ran at `now`. Repeated calls for the same tick have no effect.
     mutating func note(planned: Int64, now: Int64) {
         guard now >= planned, planned != noted else { return }
         noted = planned

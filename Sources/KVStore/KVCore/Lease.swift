@@ -1,6 +1,6 @@
-// Leases: their keys are deleted when no client keeps them alive. Deadlines are in log time (milliseconds that leaders
-// add up and replicate). A lease never expires by a local clock: the leader proposes an expiry, and every peer checks
-// it against log time.
+// etcd leases: when no client keeps a lease alive, its keys are deleted. Deadlines are in log time, a millisecond clock
+// that leaders replicate through the Raft log. A lease never expires by a local clock: the leader proposes the expiry,
+// and every member checks it against log time.
 
 /// A granted lease.
 package struct Lease: Hashable, Sendable {
@@ -20,7 +20,7 @@ package struct Lease: Hashable, Sendable {
 }
 
 extension Lease {
-    /// Without its keys: the records name their lease.
+    /// The hash excludes the keys, because each record already names its lease.
     var hash64: UInt64 {
         var hash = Hash64()
         hash.add(UInt64(bitPattern: id.rawValue))
@@ -34,7 +34,7 @@ extension Lease {
 package struct LeaseTable: Sendable {
     package static let leasesMax = 100_000
     package private(set) var leases: [LeaseID: Lease] = [:]
-    /// The sum of the hashes of all leases: kept as they change.
+    /// The sum of the hashes of all leases, updated incrementally.
     private(set) var hash: UInt64 = 0
     /// Leases that changed since the last write to disk.
     var dirty: Set<LeaseID> = []

@@ -1,5 +1,5 @@
-// The replicated directory: the name and addresses of each peer. Raft's configuration lists the members; this tells how
-// to reach them. It changes by commands, so that every peer, also one that joins later, has the same list.
+// The member directory: the name and addresses of each member. Raft's configuration lists only member IDs; the
+// directory says how to reach them. It is replicated through the log, so every member has the same list.
 import Raft
 
 /// How to reach a peer.

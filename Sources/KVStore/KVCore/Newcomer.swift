@@ -1,13 +1,13 @@
-// A member with an empty disk may be new, or may have lost its disk. In the second case it has forgotten its votes and
-// the entries that it acknowledged, and must not vote or acknowledge again under the same ID (Raft §5.1: votes and the
-// log survive). It cannot tell which, so it takes no part before the other members have told it. A new cluster is
-// founded when no member has data: each member hears that from every other one, twice, so that all were empty at the
-// same moment. So a member that has data and does not answer, because it is paused, slow or down, keeps the others from
-// founding an empty cluster.
+// Decides whether a member with an empty disk may start. Such a member is either new or has lost its disk. If it lost
+// its disk, it has forgotten its votes and acknowledgements, and must not take part again under the same ID (Raft
+// §5.1). It cannot tell the two cases apart, so it asks the other members first.
+//
+// A new cluster is bootstrapped ("founded") only after every other member has answered twice that it has no data, which
+// proves that all were empty at the same moment. So a member that is down or slow prevents a bootstrap.
 
 import Raft
 
-/// Data directories that founded a cluster together: the number of each, by its member.
+/// The data directory IDs of the members that bootstrapped a cluster together.
 package typealias Founders = [PeerID: UInt64]
 
 /// The question of a member with an empty disk.
@@ -15,7 +15,7 @@ package struct FoundingQuestion: Hashable, Sendable {
     package var member: PeerID
     /// The ID of its data directory; an emptied directory gets another one.
     package var directory: UInt64
-    /// It was added to a running cluster.
+    /// The asking member was added to a running cluster.
     package var joins: Bool
 
     package init(member: PeerID, directory: UInt64, joins: Bool) {
@@ -31,7 +31,7 @@ package enum FoundingAnswer: Hashable, Sendable {
     case nothing(directory: UInt64)
     /// It has data, and founded its cluster together with these directories.
     case founded(Founders)
-    /// It has data, and a majority confirms that the asking member never voted and never kept an entry.
+    /// It has data, and a majority confirms that the asking member never voted and never stored an entry.
     case isUnknown
     /// It has data, and the asking member may have taken part.
     case tookPart

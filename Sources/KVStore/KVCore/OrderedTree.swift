@@ -1,7 +1,6 @@
-// Current state: a B+ tree of records in key order that is copied only along the path of a write (a snapshot is one
-// reference). It exists so that readers on any thread keep an immutable snapshot while the one writer goes on. A node
-// that more than one tree can reach is never changed: every mutation first asks whether the node is uniquely
-// referenced.
+// The store's current state: a copy-on-write B+ tree of records in key order. A write copies only the nodes on its
+// path, so readers on any thread can keep an immutable snapshot while the single writer continues. A shared node is
+// never modified: every mutation first checks that the node is uniquely referenced.
 import Glibc
 import Synchronization
 
@@ -11,9 +10,9 @@ final class TreeNode: @unchecked Sendable {
     var records: [KeyValue]
     var separators: [Key]
     var children: [TreeNode]
-    /// Records below.
+    /// The number of records in this subtree.
     var count: Int
-    /// Of a leaf's records, made by the first search after a change of the leaf; else empty.
+    /// The Bloom filters of a leaf's records. Empty until the first search after the leaf changed.
     let signatures = Mutex<[Signature]>([])
 
     init(records: [KeyValue]) {
@@ -57,14 +56,14 @@ package struct OrderedTree: Sendable {
         return i < node.records.count && node.records[i].key == key ? node.records[i] : nil
     }
 
-    /// Stores the record; answers what the key held.
+    /// Stores the record and returns the previous one.
     @discardableResult
     package mutating func put(_ record: KeyValue) -> KeyValue? {
         var record = record
         return put(&record) { _, _ in }
     }
 
-    /// The same; `complete` changes the record by what the key held, if it held something, in the same descent.
+    /// Like `put`, but if the key exists, `complete` can update the new record from the old one in the same descent.
     mutating func put(_ record: inout KeyValue, _ complete: (inout KeyValue, KeyValue) -> Void) -> KeyValue? {
         let (previous, split) = Self.put(&root, &record, complete)
         if let split { grow(split) }
@@ -117,7 +116,7 @@ extension OrderedTree {
         }
     }
 
-    /// Below, equal or above zero, as `Key` orders.
+    /// Returns a negative number, zero or a positive number, in the order of `Key`.
     @inline(__always)
     private static func compare(_ left: borrowing [UInt8], _ right: UnsafeRawBufferPointer) -> Int {
         left.withUnsafeBytes { left in

@@ -1,5 +1,5 @@
-// A tree from records that come in key order, as a disk or a snapshot gives them: full leaves, no search, no copy. It
-// must not answer a tree when they did not come in order.
+// Bulk-loads an `OrderedTree` from records that arrive in key order, from disk or from a snapshot. It fills leaves
+// completely and needs no searches or copies. It must fail if the records are out of order.
 
 /// Takes records, then is finished once.
 package struct OrderedTreeBuilder {
@@ -35,7 +35,7 @@ package struct OrderedTreeBuilder {
         return tree
     }
 
-    /// Groups of neighbours of about the same width, so that none is too narrow.
+    /// Builds the next level up, grouping neighbouring nodes evenly so that no parent is underfull.
     private static func above(_ level: [(smallest: Key, node: TreeNode)]) -> [(smallest: Key, node: TreeNode)] {
         let groups = (level.count + OrderedTree.widthMax - 1) / OrderedTree.widthMax
         return (0..<groups).map { group in

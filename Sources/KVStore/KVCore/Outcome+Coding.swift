@@ -1,5 +1,5 @@
-// The byte forms of records, events, leases, sessions and outcomes: in `state.sqlite`, in snapshots and between peers.
-// Results with records are never stored (`Outcome.kept`); they appear here as settled transactions.
+// Binary encoding of records, events, leases, sessions and outcomes: in `state.sqlite`, in snapshots and between peers.
+// A result that contains records is never stored in full (see `Outcome.kept`); it is encoded as `txnSettled`.
 
 extension ByteWriter {
     package mutating func put(_ record: KeyValue) {

@@ -1,5 +1,5 @@
-// Ranges at a revision inside transactions. The transaction that is replicated only checks that the revision may be
-// read; the replica that was asked adds the answers from its own history.
+// Reads at a past revision inside a transaction. The replicated transaction only checks that the revision is readable.
+// The member that received the request then fills in the results from its own history.
 
 extension RangeRequest {
     /// It reads at a past revision.

@@ -1,6 +1,6 @@
-// The store as it was at a revision that the window does not reach: older revisions are handed in, oldest first, and
-// the first change of a key after the requested revision tells what the key held then. It collects one range of keys
-// only, so that a small read of old history needs little memory. It must never answer when a revision is missing.
+// Reconstructs the store at a revision that is older than the in-memory window. The caller feeds in the later
+// revisions, oldest first. The first change of each key reveals its value at the requested revision. Only one key range
+// is collected, so a small read needs little memory. It must return no view if a revision is missing.
 
 /// Collects what changed since a revision, then answers the view.
 package struct PastView: Sendable {
@@ -39,7 +39,7 @@ package struct PastView: Sendable {
         }
     }
 
-    /// The view, right within the range; nil while something is missing.
+    /// The view, valid only within the range; nil while revisions are missing.
     package func finish() -> KVView? {
         guard let recent = snapshot.window.after(seen) else { return nil }
         var all = self

@@ -1,6 +1,5 @@
-// The messages between replicas: Raft's messages, proposals on their way to the leader, and snapshots in chunks. All of
-// it may be lost, repeated or reordered by the transport. The byte form is our own; decoding hostile bytes throws, it
-// never traps.
+// The messages between members: Raft messages, proposals forwarded to the leader, and snapshot chunks. The transport
+// may lose, repeat or reorder any of them. Decoding malformed bytes throws and never traps.
 import Raft
 
 /// A proposal that another peer should append.
@@ -40,18 +39,18 @@ package struct SnapshotChunk: Hashable, Sendable {
 package enum PeerMessage: Hashable, Sendable {
     case raft(Message)
     case propose([ForwardedProposal])
-    /// These were not appended: the sender does not lead, or has no room.
+    /// These proposals were not appended: the sender is not the leader, or its log is full.
     case proposeRefused([UInt64])
     case snapshotChunk(SnapshotChunk)
     /// `next`: the piece that is wanted; nil: give up.
     case snapshotAnswer(transfer: UInt64, next: UInt64?)
-    /// To the leader; the configuration shows whether it was done.
+    /// To the leader: a membership change. There is no reply; the Raft configuration shows the result.
     case change(MemberChange)
     /// To the leader: the hash of the sender's state after this entry.
     case stateReport(LogIndex, hash: UInt64)
     /// From the leader: a majority has this hash.
     case stateVerdict(LogIndex, hash: UInt64)
-    /// To the leader: the sender's state is wrong, and it asks for another one.
+    /// To the leader: the sender's state is corrupt, and it asks for a snapshot.
     case stateWanted
     /// To the leader: the newest version of entries that the sender understands.
     case understands(UInt8)

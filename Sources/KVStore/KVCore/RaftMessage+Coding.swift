@@ -1,5 +1,5 @@
-// The byte form of Raft's messages and entries, for the wire; the records of the log hold entries in the same form.
-// Decoding checks form only; whether the content is sane is checked by Raft before it looks at anything.
+// Binary encoding of Raft messages and entries. The log on disk encodes entries in the same way. Decoding checks only
+// the format; Raft validates the content.
 import Raft
 
 extension ByteWriter {

@@ -1,7 +1,7 @@
-// A range read in pieces of limited size, all from one view. Each piece is read when it is asked for; an order other
-// than the keys' needs the whole range before the first piece.
+// Reads a large key range in chunks of limited size, all from one snapshot. Each chunk is read on demand. A sort order
+// other than by key needs the whole range before the first chunk.
 
-/// The rest of a range, as a value: its owner can go on at any time, whatever the store does meanwhile.
+/// A cursor over the rest of a range. It stays valid while the store changes.
 package struct RangePieces: Sendable {
     package struct Piece: Hashable, Sendable {
         package var items: [KeyValue] = []
@@ -11,7 +11,7 @@ package struct RangePieces: Sendable {
         package var count: Int64 = 0
     }
 
-    /// Records that are looked at for one piece, at most. It may be empty then.
+    /// The most records that are examined for one chunk. A chunk may be empty if none of them matches.
     package static let visitsMax = 10_000
     private let view: KVView
     private let request: RangeRequest

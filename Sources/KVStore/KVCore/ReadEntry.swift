@@ -1,5 +1,5 @@
-// A log entry, decoded before its execution, and an estimate of its work: long commands run on another thread
-// (`Execution`). Both are the same on every peer, though each may choose where it executes.
+// A decoded log entry with an estimate of the work to apply it. Expensive commands run on another thread (`Execution`).
+// The estimate is the same on every member, but each member chooses the thread itself.
 import Raft
 
 /// An entry, decoded once.

@@ -1,5 +1,5 @@
-// A transaction that writes nothing and reads only the present, answered from a view. It needs no log entry, and only
-// the replica that was asked does the work, on any thread. Its meaning is that of StateMachine+Txn.
+// Executes a read-only transaction against a snapshot of the current state. It needs no log entry, so only the member
+// that received it does the work, on any thread. The semantics are those of `StateMachine+Txn.swift`.
 
 extension Txn {
     /// True when no branch writes, or reads at a past revision.

@@ -1,6 +1,6 @@
-// Committed entries change the state here, in order; only an installed snapshot changes it otherwise. A long command,
-// such as the deletion of a million keys, runs on a thread of the shell's, on a copy that shares all unchanged parts.
-// Meanwhile this replica goes on to lead or follow, and serves the state from before; later entries wait.
+// Applies committed entries to the state, in order. An expensive command, such as the deletion of a million keys, runs
+// on another thread, on a copy-on-write copy of the state. Meanwhile the replica keeps leading or following and serves
+// the previous state; later entries wait.
 import Raft
 
 /// A command to be executed on another thread.
@@ -32,7 +32,7 @@ struct CommittedEntries: Sendable {
     var execution: UInt64?
     private var lastExecution: UInt64 = 0
 
-    /// Another state replaces this one, or this program is too old to apply the next entry.
+    /// Discards the pending entries, because a snapshot replaces the state or this binary is too old to apply them.
     mutating func drop() {
         entries = []
         execution = nil
@@ -85,7 +85,7 @@ extension ReplicaCore {
         endApplying(membersBefore)
     }
 
-    /// For simulations, a planted mistake: takes any result for the awaited one.
+    /// A deliberate bug for testing the simulator: accepts any result as the awaited one.
     package mutating func executedBlindly(_ done: Executed) {
         guard done.state.appliedIndex != state.appliedIndex else { return }
         executed(Executed(number: committed.execution ?? done.number, state: done.state, applied: done.applied))

@@ -1,7 +1,7 @@
-// How much of the log is kept: entries that are not durable in the state database, a tail for followers that lag, and
-// the entries after a snapshot that a follower was sent. Without the last, a follower of a busy leader would find the
-// log gone after each snapshot. All of it has a limit: a leader does not fill its memory for a follower that may not
-// come back.
+// Decides how much of the Raft log to keep: entries that are not yet durable in the state database, a tail for lagging
+// followers, and the entries after a snapshot that was sent to a follower. Without the last, a follower of a busy
+// leader would need one snapshot after another. All three are limited, so that a dead follower cannot fill the leader's
+// memory.
 import Raft
 
 /// A follower that was sent a snapshot, or is being sent one, needs the log from there on.
@@ -9,17 +9,18 @@ struct LogHold: Sendable {
     let peer: PeerID
     /// It has everything up to here, or will have it.
     var index: LogIndex
-    /// Given up then; nil while the snapshot is under way.
+    /// When the hold expires; nil while the snapshot is being sent.
     var until: Int64?
 }
 
 extension ReplicaCore {
     /// How long the log waits for a follower that acknowledges nothing new, because it is installing.
     static var holdMillisecondsMax: Int64 { 30_000 }
-    /// The tail that a too large log keeps.
+    /// The number of tail entries that are kept when the log is too large.
     private static var shortTailEntries: UInt64 { 64 }
 
-    /// The state database is synced up to here: the log before it may go, but for a tail for followers that lag.
+    /// The state database is synced up to this index. Earlier log entries can be deleted, except a tail for lagging
+    /// followers.
     package mutating func stateDurable(at index: LogIndex) {
         raft.snapshotSaved(at: index)
         let isLarge = raft.logBytes > limits.logBytesMax

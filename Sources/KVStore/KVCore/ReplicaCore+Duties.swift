@@ -1,5 +1,6 @@
-// The duties of a leader: count log time, propose the end of leases and idle sessions, compact history, and enter the
-// first members into the directory. Each duty is fenced by its term, so that a deposed leader's duties have no effect.
+// The leader's background tasks ("duties"): advance log time, expire leases and idle sessions, compact history, and add
+// the initial members to the member directory. Each proposal carries the leader's term, so that it has no effect once
+// the leader is deposed.
 import Raft
 
 struct LeaderDuties: Sendable {
@@ -27,8 +28,8 @@ struct LeaderDuties: Sendable {
         nextDirectory = now
     }
 
-    /// Before a leader stamps anything: its time starts from the log's, not from its own boot. The millisecond under
-    /// way does not count, or many short leaderships would add up to an early end of leases.
+    /// Must run before a new leader timestamps an entry: its log time continues from the log's last value. The current
+    /// partial millisecond is not counted, or many short terms would add up and expire leases early.
     mutating func leadershipChanged(leading term: Term?, logTime: Int64, now: Int64) {
         if term != nil, term != self.term {
             base = logTime
@@ -80,7 +81,7 @@ extension ReplicaCore {
         proposeDuty(.expireSessions(ids, idleMilliseconds: idle))
     }
 
-    /// While leases run, log time is kept in the log, so that a new leader begins near to where this one was.
+    /// While leases exist, records log time in the log regularly, so that a new leader resumes close to this value.
     private mutating func tellTime(_ stamp: Int64) {
         guard now >= duties.nextTime else { return }
         duties.nextTime = now + LeaderDuties.timeMilliseconds
@@ -97,7 +98,7 @@ extension ReplicaCore {
         proposeDuty(.tick)
     }
 
-    /// As the policy says.
+    /// Proposes a compaction when the `CompactionPolicy` calls for one.
     private mutating func compactHistory() {
         guard now >= duties.nextCompaction else { return }
         duties.nextCompaction = now &+ limits.compaction.periodMilliseconds
@@ -110,8 +111,8 @@ extension ReplicaCore {
         if let target, target > state.compactRevision { proposeDuty(.compact(target)) }
     }
 
-    /// Enters a first member once it has stored an entry: from then on it must not start with an empty disk
-    /// (`tookPart`).
+    /// Adds an initial member to the directory once it has stored an entry. From then on it must not start with an
+    /// empty disk (`tookPart`).
     private mutating func enterMembers() {
         let isPending = isDutyPending { if case .setMember = $0 { true } else { false } }
         guard !isPending else { return }

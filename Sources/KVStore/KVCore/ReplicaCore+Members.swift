@@ -1,6 +1,6 @@
-// Changes of members and of leadership. The leader makes them; a follower passes requests on to it. Raft's
-// configuration decides who takes part, the directory (changed by commands) tells how to reach the members. The
-// configuration shows the caller whether a change was made.
+// Membership changes and leadership transfers. The leader executes them; a follower forwards requests to it. Raft's
+// configuration says who is a member, and the member directory says how to reach each one. Callers watch the
+// configuration to learn whether a change took effect.
 import Raft
 
 /// The immediate answer to a requested change.

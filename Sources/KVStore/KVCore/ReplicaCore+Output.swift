@@ -1,4 +1,5 @@
-// From Raft's `Ready` to the shell's output: messages and saves, then what is committed is applied; and who leads.
+// Turns Raft's `Ready` into a `ReplicaOutput` for the event loop: messages to send, entries to save, applied commands,
+// and changes of leadership.
 import Raft
 
 extension ReplicaCore {
@@ -56,7 +57,7 @@ extension ReplicaCore {
         if !raft.isLeader { endSenders() }
     }
 
-    /// This replica leads only when it has applied its own first entry.
+    /// Reports the role. The replica acts as leader only once it has applied the first entry of its own term.
     private mutating func reportActingRole() {
         let leadership = raft.leadership
         var news = ActingRole.following(leader: leadership.leader == id ? nil : leadership.leader)

@@ -1,7 +1,7 @@
-// Proposals from here to their outcome: numbered under this boot's session, appended here or forwarded to the leader,
-// sent again when leadership moves, and matched by number when they are applied locally. The session table makes every
-// repetition harmless. A proposal that is given up is `.noLeader` only when no copy of it was ever appended or sent;
-// otherwise its outcome is unknown.
+// The life cycle of a proposal. It gets a serial number in this process's session, and is appended here or forwarded to
+// the leader. It is resent when leadership changes, and matched by serial number when it is applied. The session table
+// deduplicates resends. A proposal fails with `.noLeader` only if it was never appended or sent; otherwise its outcome
+// is unknown.
 import Raft
 
 /// Where a proposal is.
@@ -16,12 +16,12 @@ struct PendingProposal: Sendable {
     var command: Command
     var fence: Term?
     var waiters: [Ticket]
-    /// The leader's own upkeep: given up when leadership moves.
+    /// A background task of the leader; it is abandoned when leadership changes.
     var isDuty = false
     var since: Int64
     var place = ProposalPlace.waiting
     var wasSent = false
-    /// Refused for lack of room: not sent again before this.
+    /// After a refusal for lack of space: the earliest time to resend.
     var notBefore: Int64 = 0
 }
 
@@ -118,8 +118,8 @@ extension ReplicaCore {
 // MARK: Sending
 
 extension ReplicaCore {
-    /// Appends waiting proposals here, or sends them to the leader. While this leader may have a successor all of them
-    /// wait: if it has, they go there, or end as never appended.
+    /// Appends waiting proposals, or forwards them to the leader. While this leader suspects that it was deposed, it
+    /// holds them back, so that they can still go to the successor or fail as never appended.
     mutating func dispatchProposals() {
         gatherKeepAlives()
         guard !raft.isInDoubt else { return }
@@ -236,7 +236,7 @@ extension ReplicaCore {
         if !batch.isEmpty { output.messages.append(Envelope(to: leader, .propose(batch))) }
     }
 
-    /// From a peer that takes this one for the leader.
+    /// Handles proposals from a peer that believes this replica is the leader.
     mutating func receiveForwarded(_ list: [ForwardedProposal], from peer: PeerID) {
         guard incoming.reduce(list.count, { $0 + $1.list.count }) <= limits.pendingMax else {
             return output.messages.append(Envelope(to: peer, .proposeRefused(list.map(\.serial))))
@@ -271,15 +271,14 @@ extension ReplicaCore {
         }
     }
 
-    /// A leader that has no room is not asked again at once, or both would do nothing else.
+    /// Backs off when the leader has no room for a session, so that the two members do not spin on retries.
     private mutating func openLater() {
         guard case .forwarded(let leader, let term, _) = proposals.openSince else { return }
         let asked = now - limits.resendMilliseconds / 4 + limits.tickMilliseconds
         proposals.openSince = .forwarded(leader, in: term, at: asked)
     }
 
-    /// Leadership moved: proposals without an outcome are sent to the new leader, but no duties: each leader has its
-    /// own.
+    /// After a leader change, resends pending proposals to the new leader. The old leader's duties are dropped.
     mutating func redispatch() {
         proposals.nextExpiry = .min
         if case .forwarded(_, let term, _) = proposals.openSince, term != raft.term { proposals.openSince = .waiting }
@@ -376,13 +375,13 @@ extension ReplicaCore {
 }
 
 extension Command {
-    /// The version that its entry has at least.
+    /// The minimum entry format version that this command needs.
     var version: UInt8 {
         if case .raiseVersion(let version) = self { return version }
         return EntryFormat.oldest
     }
 
-    /// May make the state greater.
+    /// Whether the command may grow the state.
     var grows: Bool {
         switch self {
         case .txn(let txn): txn.grows

@@ -1,5 +1,5 @@
-// Linearizable reads: tickets that come together share one ReadIndex; each is granted when the local state has reached
-// the index. A read never proposes anything, so giving it up is always safe.
+// Linearizable reads. Reads that arrive together share one ReadIndex request, and each is released when the local state
+// has reached that index. A read writes nothing, so it is always safe to abandon.
 import Raft
 
 struct ReadTable: Sendable {
@@ -7,13 +7,13 @@ struct ReadTable: Sendable {
         var ticket: Ticket
         var since: Int64
     }
-    /// Not asked yet.
+    /// Reads whose ReadIndex request has not been sent yet.
     var gathered: [Waiting] = []
     var asked: [ReadID: [Waiting]] = [:]
     /// Confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
     var lastID: UInt64 = 0
-    /// Of all three.
+    /// The number of reads in all three stages.
     var count = 0
     /// No waiting read is older than this.
     private var oldest = Int64.max
@@ -51,7 +51,7 @@ extension ReplicaCore {
     /// Limit of all reads under way.
     package static var readsMax: Int { 65_536 }
 
-    /// Asks when the local state is new enough for a linearizable read.
+    /// Requests a notification when the local state is current enough for a linearizable read.
     package mutating func read(_ ticket: Ticket) {
         guard !raft.settings.isWitness else { return output.reads.append((ticket, .noLeader)) }
         guard reads.count < Self.readsMax else { return output.reads.append((ticket, .overloaded)) }

@@ -1,6 +1,6 @@
-// Snapshots between replicas, a piece at a time: the receiver asks for each next piece, so a lost one is simply asked
-// for again. The sender holds an immutable state; the receiver tells Raft only when it has everything, and swaps when
-// the disk has it.
+// Transfers snapshots between replicas in chunks. The receiver requests each chunk, and requests a lost one again. The
+// sender reads from an immutable state. The receiver informs Raft once it has all chunks, and switches to the new state
+// once that is on disk.
 import Raft
 
 struct SnapshotSender: Sendable {

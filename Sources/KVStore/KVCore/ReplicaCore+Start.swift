@@ -1,6 +1,6 @@
-// A replica that has read its log and not yet its state: it only votes and acknowledges entries. It does not apply,
-// serve, propose or accept a snapshot before its state is read. If it leads, it refuses proposals for the moment, and
-// Raft hands leadership over.
+// The startup phase in which a replica has loaded its log but not yet its state. It only votes and acknowledges
+// entries. It does not apply, serve, propose or accept a snapshot. If it becomes leader, it refuses proposals until
+// Raft has transferred leadership.
 import Raft
 
 extension ReplicaCore {

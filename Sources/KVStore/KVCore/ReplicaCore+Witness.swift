@@ -1,6 +1,6 @@
-// How a witness learns the other members' addresses. Commands change them, and a witness does not store commands. So
-// the others send them: each member when it connects or applies a change, and the leader now and then. The witness does
-// not store them on disk: a candidate connects, and so sends them again, before it gets the witness's vote.
+// How a witness learns the other members' addresses. Addresses change through commands, which a witness does not store.
+// So each member sends the list when it connects or applies a change, and the leader also sends it periodically. The
+// witness keeps the list only in memory: a candidate must connect, and so resend it, before it can get a vote.
 import Raft
 
 extension ReplicaCore {

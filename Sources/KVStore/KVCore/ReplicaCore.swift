@@ -1,10 +1,10 @@
-// One replica as a synchronous value: Raft, the state machine it feeds, the proposals and reads that wait, snapshots,
-// watches and the leader's duties. Inputs are method calls, all work comes out of `takeOutput`. No clock, thread,
-// randomness or dictionary order: the simulator drives the same code. Effects carry tickets, never closures; the shell
-// knows the callers behind them.
+// The logic of one replica, without I/O: Raft, the state machine, pending proposals and reads, snapshots, watches and
+// the leader's background tasks. Inputs are method calls, and `takeOutput` returns all resulting work to the shell (the
+// event loop that does the I/O). It is deterministic, so that the simulator can drive the same code: no clock, threads,
+// randomness or dictionary order. Results identify their callers by `Ticket`, never by closure.
 import Raft
 
-/// The shell's name for something that waits for an answer.
+/// Identifies a caller that waits for a result.
 package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -32,11 +32,11 @@ package struct ReplicaOutput: Sendable {
     package var reads: [(ticket: Ticket, failure: ReplicaFailure?)] = []
     package var notices: [WatchNotice] = []
     package var leadership: ActingRole?
-    /// `view` is another than before.
+    /// `view` has changed since the last output.
     package var hasNewState = false
     package var hasNewMembers = false
     package var alarms: [StateAlarm] = []
-    /// The state is wrong: its database must be marked so, until another state is installed.
+    /// The state is wrong: mark its database as invalid until a snapshot is installed.
     package var condemnsState = false
     /// To be executed on another thread; `executed` takes the result.
     package var execution: Execution?
@@ -61,7 +61,7 @@ package struct ReplicaSave: Sendable {
     }
 }
 
-/// Whether the loops beside this replica may act: they do so only where the leader is.
+/// Whether the controllers on this machine may act. They act only on the leader.
 package enum ActingRole: Hashable, Sendable {
     /// This replica leads, and has applied all entries of its predecessors. Writes of the loops carry the fence.
     case leading(fence: Term)
@@ -72,14 +72,14 @@ package enum ActingRole: Hashable, Sendable {
 package struct ReplicaLimits: Hashable, Sendable {
     package var tickMilliseconds: Int64 = 10
     package var holdMilliseconds: Int64 = 2000
-    /// With a leader: give up on an answer after this.
+    /// The timeout of a request while there is a leader.
     package var answerMilliseconds: Int64 = 10_000
-    /// Forwarded and unanswered: sent again.
+    /// The time after which an unanswered forwarded proposal is resent.
     package var resendMilliseconds: Int64 = 1000
     package var proposalBytesMax = 8 << 20
     package var pendingMax = 65_536
     package var stateBytesMax = 2 << 30
-    /// Of the recent changes in memory.
+    /// The limit of the in-memory window of recent changes.
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
@@ -91,11 +91,11 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var logTailEntries: UInt64 = 4096
     /// A snapshot is sent in pieces of about this size, one at a time.
     package var snapshotPieceBytes = 256 << 10
-    /// Above, only a short tail is kept.
+    /// Above this log size, only a short tail is kept.
     package var logBytesMax = 64 << 20
-    /// Above, the tail is short even if a follower needs more of the log after the snapshot that it is being sent.
+    /// Above this log size, the tail is shortened even if a follower that is receiving a snapshot needs more.
     package var logBytesHeldMax = 256 << 20
-    /// Above, a leader refuses proposals.
+    /// Above this log size, the leader refuses proposals.
     package var logBytesFullMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
@@ -137,12 +137,12 @@ package struct ReplicaCore: Sendable {
     package internal(set) var raft: RaftCore
     package internal(set) var state: StateMachine
     var hub = WatchHub()
-    /// The shell's monotonic clock, as last told.
+    /// The last reported value of the shell's monotonic clock.
     private var told: Int64
     /// Milliseconds that this process has run, for all timeouts and for log time.
     var now: Int64
     var lastTick: Int64
-    /// The ticks that the shell may skip while it rests; 1 when it does not rest.
+    /// The ticks that an idle shell may sleep through; 1 when it is not idle.
     private var ticksToRest = 1
     private var lateness: Lateness
     var output = ReplicaOutput()
@@ -164,7 +164,7 @@ package struct ReplicaCore: Sendable {
     var agreement = StateAgreement()
     /// How often another state replaced this replica's own.
     package internal(set) var statesInstalled = 0
-    /// The state database was given all changes up to here.
+    /// The index up to which changes were handed to the state database.
     var toldState: LogIndex
     var reported: ActingRole?
     /// Since when there is no leader, as far as this peer knows; nil while there is one.
@@ -288,34 +288,34 @@ package struct ReplicaCore: Sendable {
         return known.values.sorted { $0.id < $1.id }
     }
 
-    /// The most that one clock report adds: during a longer silence the process slept or its clock jumped, and no
-    /// client could be served.
+    /// The most time that one clock report can add. In a longer gap the process was suspended or its clock jumped, so
+    /// it could not serve clients.
     package static let silenceMillisecondsMax: Int64 = 1000
 
-    /// A timeout ends before the rest that the shell was granted: the shell must ask again.
+    /// Whether a timeout now expires before the granted sleep ends. The shell must then call `rest` again.
     package var restsTooLong: Bool { calmTicks < ticksToRest }
 
     private var calmTicks: Int {
         guard pendingCount == 0, senders.isEmpty, receiver == nil, !isQuarantined else { return 1 }
-        // Only a part of a longer silence shortens a promise.
+        // A long gap between clock reports counts only in part toward the expiry of a promise.
         return raft.settings.leaseReads ? min(raft.restTicks, raft.settings.leaseMarginTicks) : raft.restTicks
     }
 
-    /// A member that runs late by this much takes a multiple of it longer before it takes another one for dead: the
-    /// leader's heartbeat waits for the processor several times on its way, and the next time may be worse.
+    /// An overloaded member extends its election timeout by this multiple of its own scheduling delay. A heartbeat
+    /// waits for the CPU several times on its way, and the next delay may be worse.
     private static let patienceFactor: Int64 = 4
 
-    /// Late ticks that are made up for even when the shell was granted no rest.
+    /// The number of missed ticks that are replayed in addition to those of a granted sleep.
     private static let lateTicksMax = 3
 
-    /// For an idle shell: the milliseconds for which it need not report the time. If something happens before that, it
-    /// calls `wake` first.
+    /// Returns how many milliseconds an idle shell may sleep without reporting the time. If input arrives earlier, the
+    /// shell calls `wake` first.
     package mutating func rest() -> Int64 {
         ticksToRest = calmTicks
         return max(1, lastTick + Int64(ticksToRest) * limits.tickMilliseconds - now)
     }
 
-    /// To be called before the inputs that end a rest: the time until now passed before them. No timeout ends by this.
+    /// Call this before the inputs that end a sleep, so that they get the current time. It fires no timeouts.
     package mutating func wake(at time: Int64) {
         guard ticksToRest > 1 else { return }
         pass(to: time)
@@ -348,8 +348,8 @@ package struct ReplicaCore: Sendable {
         told = time
     }
 
-    /// Makes up for the ticks of a rest and a few more. If even more are missing, this process was frozen: it makes up
-    /// for the few only, so that it hears the other members before it campaigns.
+    /// Replays the ticks of a sleep and a few more. If more are missing, the process was frozen. It then replays only
+    /// those few, so that it hears from the other members before it campaigns.
     @discardableResult
     private mutating func tick(atMost most: Int) -> Int {
         lateness.note(planned: lastTick + Int64(ticksToRest) * limits.tickMilliseconds, now: now)

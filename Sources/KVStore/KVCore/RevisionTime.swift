@@ -1,5 +1,5 @@
-// Revisions by time: which revision the store had reached when. Each member records it by its own wall clock, for
-// snapshots; it never decides anything.
+// Maps wall-clock time to revisions, so that a snapshot can be restored to a point in time. Each member uses its own
+// clock; the replicated state never depends on it.
 
 /// The first revision that this member applied in a second of its own wall clock.
 package struct RevisionTime: Hashable, Sendable {

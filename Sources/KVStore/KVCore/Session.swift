@@ -1,15 +1,15 @@
-// Sessions make a retried proposal execute once: each client (one boot of one master) numbers its proposals, and the
-// replicated table remembers which numbers were executed, with their outcomes. An unknown or expired session is
-// refused, never executed again.
+// Client sessions, which make a retried proposal execute only once. Each client (one run of one member) numbers its
+// proposals, and a replicated table records the executed numbers with their outcomes. A proposal with an unknown or
+// expired session is refused.
 
-/// One boot of one proposer.
+/// Identifies one run of a proposing process.
 package struct ClientID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     package static func < (left: ClientID, right: ClientID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Names a proposal for ever; `settledBelow`: the client waits for no serial below it.
+/// Identifies a proposal permanently. The client no longer waits for serials below `settledBelow`.
 package struct ProposalID: Hashable, Sendable {
     package var client: ClientID
     package var serial: UInt64
@@ -156,7 +156,7 @@ package struct SessionTable: Sendable {
     package var sorted: [Session] { sessions.values.sorted { $0.client < $1.client } }
     package var isFull: Bool { sessions.count >= Self.sessionsMax }
 
-    /// The outcome of a proposal that must not be executed: it was before, or its session is gone.
+    /// The outcome of a proposal that must not be executed, because it is a duplicate or its session has expired.
     func known(_ id: ProposalID) -> Outcome? {
         guard let session = sessions[id.client] else { return .refused(.sessionExpired) }
         return session.outcomes[id.serial] ?? (id.serial < session.floor ? .refused(.serialTooOld) : nil)

@@ -1,12 +1,12 @@
-// Searching a range by content without reading most of its values. Each record has a signature: a Bloom filter of the
-// terms that the store's user finds in its value. A leaf of the tree keeps the signatures of its records from the first
-// search until it changes, so they are right for every view that has the leaf, and nothing has to follow the changes.
-// A search may visit records without the terms; it must never leave out one that has them.
+// Searches a key range by content without reading most values. Each record has a signature: a Bloom filter of the
+// search terms (such as labels) that the caller extracts from its value. A tree leaf caches its records' signatures
+// from the first search until the leaf changes, so writes need not maintain them. A search may visit records that do
+// not match, but must never skip one that does.
 import Synchronization
 
-/// A set of terms in 128 bits. It may seem to contain a term that was not added.
+/// A 128-bit Bloom filter of terms. False positives are possible.
 package struct Signature: Hashable, Sendable {
-    /// With three bits, a record with six terms seems to have a given other one in about 1 of 400 cases.
+    /// With three bits per term, a record with six terms has a false-positive rate of about 1 in 400.
     private static let bitsOfTerm = 3
     private var bits: UInt128
 
@@ -51,7 +51,7 @@ extension OrderedTree {
         _ = Self.visitLeaves(root, from: range.lower, upTo: range.upper, body)
     }
 
-    /// A bound is nil for a node that lies wholly on its inner side.
+    /// A bound is nil if the whole node lies within it.
     private static func visitLeaves(
         _ node: TreeNode, from lower: Key?, upTo upper: Key?, _ body: (TreeNode, Range<Int>) -> Bool
     ) -> Bool {

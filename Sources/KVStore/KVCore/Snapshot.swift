@@ -1,6 +1,6 @@
-// The whole state as a sequence of pieces, and back. The sender walks an immutable snapshot with a cursor, so that no
-// second copy of the state is ever made; the receiver builds a new state beside its old one and swaps when the last
-// piece has come.
+// Serializes the whole state as a sequence of chunks, and rebuilds it. The sender walks an immutable snapshot with a
+// cursor, so it never copies the state. The receiver builds a new state beside its old one, and switches after the last
+// chunk.
 import Raft
 
 /// Makes the pieces.

@@ -1,9 +1,10 @@
-// Agreement on the state. Replicas report the hash of their state to the leader: after every `hashEntries` entries,
-// after each leader's first entry, and after each entry that only records log time. A replica that started with a state
-// from its disk asks for such an entry. Raft makes the logs agree; this finds states that differ all the same (a
-// flipped bit, a bug). The hash of a majority is right: a replica with another one stops applying, serving and leading,
-// and fetches the leader's state. Without a majority it is unknown which state is right: there is only an alarm, until
-// a later state has a majority.
+// Detects members whose state differs although their logs agree, for example after a bit flip or a bug. Replicas send
+// the leader a hash of their state after every `hashEntries` entries, after each leader's first entry, and after each
+// entry that only records log time. A replica that loaded its state from disk requests such an entry.
+//
+// The majority's hash counts as correct. A replica with another hash is quarantined: it stops applying, serving and
+// leading, and fetches the leader's state. If no hash has a majority, only an alarm is raised, until a later comparison
+// finds one.
 import Raft
 
 /// Something is wrong with a state; to be logged and shown.
@@ -27,7 +28,7 @@ struct StateAgreement: Sendable {
     /// good.
     var quarantinedAt: Int64?
     var askedAt: Int64 = .min
-    /// The state was read from disk and not compared since.
+    /// The state was loaded from disk and has not been compared since.
     var isUnseen = false
     var comparisonAskedAt: Int64 = .min
 
@@ -161,7 +162,8 @@ extension ReplicaCore {
         distrustState(at: index)
     }
 
-    /// The database holds the same wrong state with matching checksums: only this mark tells the next start.
+    /// Marks the database as invalid. It holds the same wrong state with valid checksums, so the next start could not
+    /// detect the problem otherwise.
     package mutating func distrustState(at index: LogIndex) {
         guard !isQuarantined else { return }
         agreement.quarantinedAt = now
@@ -179,7 +181,7 @@ extension ReplicaCore {
         raft.suspendApplying()
     }
 
-    /// Asks the leader for its state, again and again.
+    /// Requests the leader's state, and repeats the request until it arrives.
     mutating func askForState() {
         guard isQuarantined, receiver == nil, staged == nil, let leader = raft.leader, leader != id,
             now - max(agreement.askedAt, 0) >= Self.stateAskMilliseconds || agreement.askedAt == .min
@@ -195,8 +197,8 @@ extension ReplicaCore {
         beginSnapshot(to: peer, isRepair: true)
     }
 
-    /// For simulations: changes the state as a flipped bit in memory does. `isWritten`: its database gets the change,
-    /// too, as a part of the last revision that it lacks. False where the change would not last.
+    /// For simulations: corrupts the state like a bit flip in memory. With `isWritten`, the corruption also reaches the
+    /// database, as part of the last unwritten revision. Returns false if the corruption would not persist.
     @discardableResult
     package mutating func flipState(isWritten: Bool = false) -> Bool {
         guard committed.execution == nil, !awaitsState else { return false }

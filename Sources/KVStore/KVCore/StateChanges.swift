@@ -1,5 +1,5 @@
-// The changes that the state database lacks: whole revisions, changed leases and sessions, and the present counters.
-// One value is one transaction on disk, so that `applied` is never there without its effects.
+// A batch of changes that are not yet in the state database: whole revisions, changed leases and sessions, and the
+// current counters. Each batch is one SQLite transaction, so the applied index is never stored without its effects.
 import Raft
 
 /// One write of the state database.
@@ -21,7 +21,7 @@ package struct StateChanges: Sendable {
     package init() {}
 }
 
-/// The single numbers of the state.
+/// The scalar fields of the state.
 package struct StateCounters: Hashable, Sendable {
     package var applied = EntryID.zero
     package var revision = Revision(1)
@@ -105,7 +105,7 @@ extension StateMachine {
         discardChanges()
     }
 
-    /// Only an unbroken run of revisions up to the current one is of use.
+    /// Only a contiguous run of revisions that ends at the current one is usable.
     private mutating func restoreWindow(_ history: [RevisionEvents]) {
         var first = history.count
         var expected = revision

@@ -1,16 +1,16 @@
-// The past: a view at an earlier revision is the current tree with the window's changes undone, newest first. And the
-// hash of the logical state, by which peers notice that they disagree: it depends on nothing local (no window, no
-// disk).
+// Reads of past revisions, and the state hash. A view at an earlier revision is the current tree with the recent
+// changes undone, newest first. Members compare the state hash to detect divergence, so it must not depend on anything
+// local, such as the amount of retained history.
 
 extension StateMachine {
     /// The recent revisions that are kept in memory, oldest first.
     package var history: [RevisionEvents] { window.after(window.floor) ?? [] }
 
-    /// The present with the recent past.
+    /// The current state with its recent history.
     package var snapshot: StoreSnapshot { StoreSnapshot(view: view, window: window) }
 
-    /// Keys, leases, sessions, members, revisions and log time as one number, from parts that are kept as they change:
-    /// it costs the same whatever the state holds.
+    /// A hash of keys, leases, sessions, members, revisions and log time. Its parts are updated incrementally, so it
+    /// takes constant time.
     package var stateHash: UInt64 {
         var hash = Hash64()
         for word in [recordsHash, leases.hash, sessions.hash, membersHash] { hash.add(word) }

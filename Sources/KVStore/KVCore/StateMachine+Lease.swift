@@ -1,5 +1,5 @@
-// Lease commands. Deadlines move in log time only; an expiry names leases, and each is checked again when it is
-// applied, so that a keep-alive that was committed first wins.
+// Applies lease commands. Deadlines use only log time, the store's replicated clock. An expiry command checks each
+// lease again when it is applied, so a keep-alive that was committed first wins.
 
 extension StateMachine {
     package static let ttlMillisecondsMax: Int64 = 9_000_000_000 * 1000

@@ -1,9 +1,9 @@
-// Transactions with etcd v3's meaning: every comparison, also of nested transactions, is decided against the state
-// before; the chosen operations are checked as a whole, then executed in order; later reads see earlier writes; one
-// revision for all of it. Nothing is written before all operations are checked. Replicas have different amounts of
-// history (in memory, on disk, in a snapshot's window), so history decides nothing here: a range at a past revision is
-// only checked and gets an empty answer. The replica that was asked reads it beside the transaction, since history does
-// not change.
+// Executes transactions with etcd v3's semantics. All comparisons, including nested ones, see the state before the
+// transaction. The chosen operations are validated as a whole and then executed in order, at one revision; later reads
+// see earlier writes.
+//
+// Replicas retain different amounts of history, so the result must not depend on it. A read at a past revision is only
+// validated here and returns nothing; the replica that received the request fills it in (`PastRanges.swift`).
 
 extension StateMachine {
     /// Records that the comparisons and ranges of one transaction look at.
@@ -120,7 +120,7 @@ extension OrderedTree {
         case .modRevision(let value): return holds(compare.relation, record?.modRevision ?? .zero, value)
         case .lease(let value): return holds(compare.relation, record?.lease ?? .none, value)
         case .value(let value):
-            // As in etcd: the value of an absent key equals nothing and is unequal to nothing.
+            // As in etcd, every comparison with the value of an absent key fails, even `!=`.
             guard let record else { return false }
             return holds(compare.relation, Key(record.value), Key(value))
         }

@@ -1,7 +1,6 @@
-// The replicated state: keys with history counters, leases and sessions, changed only by applying entries in log order.
-// `apply` is a total function of (state, entry): the same on every peer, without clock, randomness or dictionary order.
-// A command that is wrong in any way is a committed refusal; nothing that arrives in an entry may trap, or every master
-// would crash on it for ever.
+// The replicated state machine: keys, leases and sessions, changed only by applying entries in log order. `apply` is
+// deterministic: it uses no clock, randomness or dictionary order. An invalid command has a refusal as its outcome. No
+// entry may cause a trap, or every master would crash on it at every start.
 import Raft
 
 /// The result of applying one entry.
@@ -23,7 +22,7 @@ package struct StateMachine: Sendable {
     package internal(set) var compactRevision = Revision.zero
     /// The version of entries; every member has reported that it understands it.
     package internal(set) var clusterVersion = EntryFormat.oldest
-    /// Milliseconds that leaders counted.
+    /// The replicated clock, in milliseconds.
     package internal(set) var logTime: Int64 = 0
     package internal(set) var leases = LeaseTable()
     package internal(set) var sessions = SessionTable()
@@ -33,7 +32,7 @@ package struct StateMachine: Sendable {
     package internal(set) var appliedTerm = Term.zero
     /// Keys and values, with overhead.
     package internal(set) var stateBytes = 0
-    /// The sum of the hashes of all records: kept as they change.
+    /// The sum of the hashes of all records, updated incrementally.
     var recordsHash: UInt64 = 0
     /// Of all members.
     var membersHash: UInt64 = 0
@@ -77,7 +76,7 @@ package struct StateMachine: Sendable {
         return execute(proposal, at: entry.index)
     }
 
-    /// Once per (client, serial): what was executed before is answered from the session.
+    /// Executes each (client, serial) once. A duplicate gets its outcome from the session.
     private mutating func execute(_ proposal: ClientProposal, at index: LogIndex) -> Applied {
         let id = proposal.id
         if case .openSession = proposal.command {
@@ -144,8 +143,8 @@ extension StateMachine {
         return .done(revision)
     }
 
-    /// Executes a leader's duty without a session: repeating it changes nothing, and with sessions a full table would
-    /// stay full.
+    /// Executes a leader's expiry command without a session. It is idempotent, and must work when the session table is
+    /// full.
     private mutating func expireUnasked(_ proposal: ClientProposal, at index: LogIndex) -> Applied {
         var change = Change(at: revision.next)
         let outcome = perform(proposal.command, &change, seed: index)

@@ -1,6 +1,6 @@
-// Which members have a wrong state, known at every member. A member that knows it of itself tells the leader. The
-// leader tells all members, and also when no majority agrees on a state. As with disk space, none of this is in the
-// log: a report holds for three seconds.
+// Tells every member which members have a corrupt state. A member reports its own corruption to the leader. The leader
+// broadcasts the list, and whether the states lack a majority. The reports are not in the Raft log; each expires after
+// three seconds.
 import Raft
 
 /// The known wrong states.
@@ -17,7 +17,7 @@ package struct StateTroubles: Hashable, Sendable {
 
     package var isEmpty: Bool { wrong.isEmpty && !isUndecided }
 
-    /// A member knows its own state best.
+    /// A member's own knowledge overrides reports about it.
     fileprivate mutating func set(_ peer: PeerID, isWrong: Bool) {
         guard wrong.contains(peer) != isWrong else { return }
         wrong.removeAll { $0 == peer }

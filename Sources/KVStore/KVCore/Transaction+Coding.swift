@@ -1,5 +1,5 @@
-// The byte form of transactions inside a command. Nesting is bounded, so that hostile bytes cannot exhaust the stack.
-// Changing any of this means a new `EntryFormat.newest`: logs on disk outlive programs.
+// Binary encoding of transactions inside a command. Nesting is limited, so that malformed input cannot overflow the
+// stack. Any change here needs a new `EntryFormat.newest`, because newer binaries must read existing logs.
 
 extension ByteWriter {
     package mutating func put(_ txn: Txn) {

@@ -1,6 +1,5 @@
-// Requests of the store's clients: reads and writes of keys, guarded by comparisons, all in one transaction (etcd v3's
-// model). These are values: they are encoded into a Raft entry, applied by `StateMachine` on every peer alike, and
-// answered with a `TxnResult`.
+// The store's request types, following etcd v3: a transaction of reads and writes, guarded by comparisons. A
+// transaction is encoded into a Raft entry, applied by `StateMachine` on every member, and answered with a `TxnResult`.
 
 import Glibc
 

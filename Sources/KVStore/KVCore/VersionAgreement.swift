@@ -1,16 +1,15 @@
-// Agreement on the version of entries: members tell the leader the newest one that they understand. When all of them
-// understand more than the cluster's version and have a use for it, the leader proposes to raise it. So no program
-// meets a kind of command that it would misread; a member that joins with an older program stops, and says why.
+// Negotiates the format version of log entries. Each member tells the leader the newest version that it supports. When
+// all members support and need a newer one, the leader proposes to raise the cluster's version. So no member receives a
+// command that it would misread. A member that joins with an older binary stops and logs why.
 import Raft
 
 /// The versions that members understand, and whether this one met a newer one.
 struct VersionAgreement: Sendable {
-    /// By this program.
+    /// The newest version that this binary supports.
     let understands: UInt8
-    /// The version that this member reports, and raises the cluster to: no more than it needs, so that older programs
-    /// can return.
+    /// The version that this member reports. It is no higher than needed, so that a downgrade stays possible.
     let wanted: UInt8
-    /// As a leader: by others.
+    /// On the leader: the versions that other members reported.
     private var heard: [PeerID: (version: UInt8, at: Int64)] = [:]
     var toldAt: Int64 = .min
     var fault: String?
@@ -28,8 +27,8 @@ struct VersionAgreement: Sendable {
         toldAt = .min
     }
 
-    /// The newest version that all of these report; nil while one has said nothing since `bound`: its program may
-    /// be another one by now.
+    /// The newest version that all of these members support. nil if one has not reported since `bound`, because its
+    /// binary may have been replaced.
     func common(_ peers: [PeerID], except own: PeerID, since bound: Int64) -> UInt8? {
         var version = wanted
         for peer in peers where peer != own {
@@ -50,7 +49,7 @@ extension ReplicaCore {
     /// How long a member's report holds.
     static var versionFreshMilliseconds: Int64 { 3 * versionMilliseconds }
 
-    /// False: this program must stop before it.
+    /// False if this binary is too old for the entry and must stop.
     mutating func understands(_ entry: Entry) -> Bool {
         if let version = EntryFormat.version(of: entry), version > versions.understands {
             versions.meet(version, "entry \(entry.index)")
@@ -62,7 +61,7 @@ extension ReplicaCore {
         versions.meet(state.clusterVersion, "the state at \(state.appliedIndex)")
     }
 
-    /// To the leader, again and again: messages may be lost.
+    /// Reports the version to the leader, repeatedly, because messages may be lost.
     mutating func tellVersion() {
         guard let leader = raft.leader, leader != id, versions.wanted > state.clusterVersion,
             versions.toldAt == .min || now - versions.toldAt >= Self.versionMilliseconds
@@ -71,7 +70,7 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: leader, .understands(versions.wanted)))
     }
 
-    /// A duty of the leader.
+    /// On the leader: proposes a higher version if all members support it.
     mutating func raiseVersion() {
         let bound = now - Self.versionFreshMilliseconds
         guard let common = versions.common(raft.configuration.peers, except: id, since: bound),

@@ -1,6 +1,6 @@
-// The watches of keys, and their deliveries: whole revisions, in order, once. Deliveries are returned as values; the
-// shell calls the watchers. A watch of one key is found by the key; watches of ranges are tried one after the other, in
-// order of their ids.
+// The registry of watches. It works out which watchers get which events: whole revisions, in order, exactly once. It
+// returns deliveries as values, and the event loop calls the watchers. Single-key watches are looked up by key; range
+// watches are checked one by one, in order of ID.
 
 /// Names a watch; unique within one boot.
 package struct WatchID: RawRepresentable, Hashable, Comparable, Sendable {
@@ -35,7 +35,7 @@ package enum WatchEnd: Hashable, Sendable {
     case unreadable
 }
 
-/// A delivery with its address.
+/// A delivery with its recipient.
 package struct WatchNotice: Hashable, Sendable {
     package var watch: WatchID
     package var delivery: WatchDelivery
@@ -53,11 +53,11 @@ package struct WatchHub: Sendable {
         var isCancelled = false
     }
     private var singles: [Key: Single] = [:]
-    /// In order of their ids; those that were cancelled are taken out together.
+    /// Range watches in order of ID. Cancelled ones are removed in batches.
     private var ranges: [Watch] = []
     private var cancelledRanges = 0
 
-    /// The watches of one key; those that were cancelled are not among `watches` any more and are taken out together.
+    /// The watches of one key. Cancelled ones are no longer in `watches`, and are removed here in batches.
     private struct Single: Sendable {
         var ids: [WatchID] = []
         var cancelled = 0
@@ -70,8 +70,8 @@ package struct WatchHub: Sendable {
 
     package var count: Int { watches.count }
 
-    /// Registers a watch; the answer is its backlog: what the window holds after `after` (nil: from now), then
-    /// progress. Above `watchesMax` it ends at once.
+    /// Registers a watch and returns its backlog: the buffered events after `after` (nil: from now), then a progress
+    /// notice. Above `watchesMax` watches, the new one ends at once.
     package mutating func add(
         _ id: WatchID, _ range: KeyRange, after: Revision?, _ state: StateMachine
     )

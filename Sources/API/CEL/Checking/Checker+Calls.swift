@@ -1,4 +1,4 @@
-// Finds the functions that a call can refer to.
+// CEL type checker: resolves a call to the function overloads that it can refer to.
 
 extension Checker {
     mutating func call(

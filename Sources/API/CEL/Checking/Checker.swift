@@ -1,5 +1,5 @@
-// Finds the type of every expression, the meaning of every name and the overloads that a call may have. Messages are
-// upstream's. A node that occurs at two places is checked once.
+// The CEL type checker. It infers the type of every expression, and resolves names and overloads. Error messages match
+// Kubernetes'. A syntax node that occurs twice in the tree is checked once.
 
 struct Checker {
     let environment: CELEnvironment
@@ -20,7 +20,7 @@ struct Checker {
         checker.settle(expression)
     }
 
-    /// Replaces open types by the types that were found for them; visits each node once.
+    /// Replaces type variables with their inferred types; visits each node once.
     private func settle(_ expression: Expression) {
         guard let type = expression.type, !expression.isSettled else { return }
         expression.isSettled = true

@@ -1,5 +1,5 @@
-// Mistakes that are found before anything runs: invalid durations, times and patterns, lists of mixed types, and
-// formats that do not fit their arguments.
+// Compile-time checks of CEL literals: invalid durations, timestamps and regular expressions, lists of mixed types, and
+// format strings that do not fit their arguments.
 
 struct LiteralChecks {
     private let environment: CELEnvironment

@@ -1,5 +1,5 @@
-// Finds the types that a call leaves open, by making the types of arguments and parameters agree. The assumptions of a
-// failed attempt are undone, at a cost in proportion to their number.
+// Type unification for CEL: infers the type parameters of a call by matching argument types to parameter types. A
+// failed attempt is rolled back, in time proportional to the bindings that it made.
 
 struct Unifier {
     private var bindings: [Int: CELType] = [:]
@@ -24,7 +24,7 @@ struct Unifier {
         return type.mapParameters { replace($0, variables) }
     }
 
-    /// Whether values of `source` may stand where `target` is wanted; learns about open types if so.
+    /// Whether `source` is assignable to `target`. If so, binds the type variables involved.
     mutating func assign(_ source: CELType, to target: CELType) -> Bool { attempt { $0.fits(source, target) } }
 
     mutating func assign(_ sources: [CELType], to targets: [CELType]) -> Bool {

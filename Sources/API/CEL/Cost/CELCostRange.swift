@@ -1,4 +1,4 @@
-// Ranges of costs and sizes. Their upper end never overflows.
+// Minimum and maximum of a CEL cost or size estimate. The maximum saturates instead of overflowing.
 
 /// The lowest and highest possible cost or size.
 package struct CELCostRange: Sendable, Hashable {

@@ -1,4 +1,4 @@
-// Estimates the cost of calls with values of unknown size; `Price` computes it for given ones.
+// Estimates the cost of CEL function calls before the argument values are known. `Price` computes the actual cost.
 
 extension CostEstimator {
     struct CallCost {

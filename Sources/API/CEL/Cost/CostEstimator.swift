@@ -1,6 +1,6 @@
-// Estimates the cost of an expression without running it: the sizes of data come from the schema (`maxLength`,
-// `maxItems`), those of computed values from the functions that compute them. A CustomResourceDefinition whose rules
-// may cost too much is refused, so the figures are upstream's.
+// Estimates the cost of a CEL expression without running it. Sizes of input data come from the schema (`maxLength`,
+// `maxItems`), and sizes of computed values from the functions that produce them. The estimate decides whether a
+// CustomResourceDefinition is accepted, so it must match Kubernetes' estimate.
 
 struct CostEstimator {
     typealias Size = CELCostRange

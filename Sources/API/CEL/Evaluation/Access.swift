@@ -1,4 +1,4 @@
-// Fields, members and elements of values: `a.b`, `a[b]`, `has(a.b)`.
+// CEL evaluation of field selection, indexing and presence tests: `a.b`, `a[b]`, `has(a.b)`.
 import API
 
 enum Access {

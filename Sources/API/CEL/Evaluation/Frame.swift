@@ -1,5 +1,5 @@
-// The state of one evaluation: the variables, the cost and steps so far, and compiled patterns and indexes. It never
-// outlives the evaluation.
+// The state of one CEL evaluation: variables, the cost and steps so far, and caches of compiled patterns and object
+// indexes. It never outlives the evaluation.
 import API
 
 struct Frame {
@@ -72,7 +72,7 @@ struct Frame {
         return made
     }
 
-    /// A member of an object. Many look-ups in a large object take time in proportion to their number.
+    /// Looks up a member of an object. Large objects are indexed, so that each lookup takes constant time.
     mutating func member(_ name: String, of object: JSONObject) -> JSON? {
         if object.count <= Self.comparedMax { return object[name] }
         let address = object.members.withUnsafeBytes { $0.baseAddress }

@@ -1,5 +1,5 @@
-// A function as the checker, the cost estimate and the evaluator need it, with one value for each signature. Libraries
-// are lists of these values.
+// One overload (signature and implementation) of a CEL function, as the type checker, the cost estimator and the
+// evaluator use it. A library is a list of overloads.
 
 struct Overload: Sendable {
     /// The implementation. The types of the arguments were already compared with the signature.

@@ -1,5 +1,5 @@
-// The planner's calls: logical operators that ignore a failing side if the other one decides, conditionals,
-// comparisons, and the functions of libraries.
+// Compiles CEL calls to closures: logical operators (which ignore an error on one side if the other side decides the
+// result), conditionals, comparisons and library functions.
 
 extension Planner {
     mutating func call(

@@ -1,5 +1,5 @@
-// The planner's loops: `all`, `exists`, `map`, `filter` and similar macros. Each element costs as much as in upstream's
-// general loop: its condition, its step, and the accumulator that both read.
+// Compiles CEL comprehensions (`all`, `exists`, `map`, `filter` and similar macros) to closures. Each element costs
+// what it does in cel-go's generic loop: the condition, the step, and their reads of the accumulator.
 
 extension Planner {
     /// The range of a loop, and the slots for its elements.

@@ -1,6 +1,6 @@
-// Turns a checked tree into closures that run thousands of times. The costs are exactly upstream's, even where these
-// are irregular: a selection costs one unit for each name in it, but one less as a branch of a conditional;
-// conditionals and constants cost nothing.
+// Compiles a type-checked CEL syntax tree to closures, which can then run many times. Costs match Kubernetes' exactly,
+// including its irregularities: a selection costs one unit per name, but one less as a branch of a conditional;
+// conditionals and constants are free.
 
 typealias Step = @Sendable (inout Frame) throws -> CELValue
 
@@ -147,7 +147,7 @@ extension Planner {
         }
     }
 
-    /// Evaluates a part without variables at once. A failure is recorded as a flaw of the expression.
+    /// Constant folding: evaluates a subexpression without variables now. A failure is recorded in `flaw`.
     mutating func fixed(_ run: Step) -> Plan {
         var frame = Frame(slots: [], costMax: CELLimits.callCostMax)
         do {

@@ -1,6 +1,6 @@
-// The cost of calls in upstream's units, of which one is about 50 ns there. Every function has one kind of price. This
-// file computes the cost for known values, `CostEstimator+Calls.swift` estimates it for unknown ones. The figures
-// decide which rules a cluster accepts.
+// The runtime cost of CEL calls, in Kubernetes' cost units (about 50 ns each). Every function has one cost formula, its
+// `Price`. This file computes the cost for actual values; `CostEstimator+Calls.swift` estimates it in advance. These
+// numbers decide which rules a cluster accepts.
 
 enum Price: Sendable, Hashable {
     case unit

@@ -1,5 +1,5 @@
-// `authorizer.group('apps').resource('deployments').namespace('default').check('create').allowed()`: expressions ask
-// the API server's authorizers through `CELAuthorizer`.
+// The CEL `authorizer` library, as in `authorizer.group('apps').resource('deployments').check('create').allowed()`.
+// Expressions query the API server's authorizers through `CELAuthorizer`.
 import API
 
 /// An access check: whether a user may carry out a request.

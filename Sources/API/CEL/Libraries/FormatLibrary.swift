@@ -1,4 +1,5 @@
-// The named text formats: `format.dns1123Label().validate(name)` returns the mistakes, if there are any.
+// The CEL `format` library of named string formats. For example, `format.dns1123Label().validate(name)` returns the
+// validation errors, if any.
 import API
 
 /// The cases have the names that expressions use.

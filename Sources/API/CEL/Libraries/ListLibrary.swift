@@ -1,5 +1,5 @@
-// Functions of lists: Kubernetes's own (`isSorted`, `sum`, `min`, ...), the language's extension (`slice`, `sort`,
-// ...), and lists as sets.
+// CEL list functions: those of Kubernetes (`isSorted`, `sum`, `min`, ...), the lists extension (`slice`, `sort`, ...),
+// and set operations.
 
 enum ListLibrary {
     private static let a = CELType.parameter(0)

@@ -1,4 +1,4 @@
-// IP addresses and ranges: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`.
+// The CEL library for IP addresses and CIDRs: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`.
 import API
 
 /// A range as the expression gives it, whose address may have host bits.

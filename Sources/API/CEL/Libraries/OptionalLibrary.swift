@@ -1,4 +1,4 @@
-// Values that may be missing (`a.?b.orValue(1)`), and the overloads under which the macros `transformMap` and
+// The CEL library for optional values (`a.?b.orValue(1)`), and the overloads under which the macros `transformMap` and
 // `transformMapEntry` are checked.
 
 enum OptionalLibrary {

@@ -1,5 +1,5 @@
-// The constructors of mutating policies: `Object{spec: Object.spec{replicas: 2}}` and `JSONPatch{op: 'add', ...}`. The
-// types need no schema; `typeMismatch` finds type names that contradict the fields.
+// The CEL constructors of mutating policies: `Object{spec: Object.spec{replicas: 2}}` and `JSONPatch{op: 'add', ...}`.
+// The types need no schema; `typeMismatch` finds type names that contradict the fields.
 
 enum PatchLibrary {
     static let overloads: [Overload] = [

@@ -1,4 +1,4 @@
-// Finding parts of texts by patterns: `find`, `findAll`.
+// The CEL regular-expression functions `find` and `findAll`.
 
 enum PatternLibrary {
     static let overloads: [Overload] = [

@@ -1,4 +1,4 @@
-// Amounts of resources: `quantity('500m').isLessThan(quantity('1'))`.
+// The CEL library for resource quantities: `quantity('500m').isLessThan(quantity('1'))`.
 import API
 
 enum QuantityLibrary {

@@ -1,4 +1,4 @@
-// The functions and operators of the language itself.
+// CEL's standard functions and operators.
 
 enum StandardLibrary {
     private static let a = CELType.parameter(0)
@@ -142,9 +142,9 @@ enum StandardLibrary {
     }()
 }
 
-/// Finds one text in another; positions count bytes.
+/// Substring search. Positions are byte offsets.
 enum TextSearch {
-    /// The first place from `start` on, in bytes.
+    /// The byte offset of the first match at or after `start`.
     static func first(_ part: String, in text: String, from start: Int = 0) -> Int? {
         var text = text
         var part = part

@@ -1,4 +1,5 @@
-// `'%s is %d'.format([name, 5])`. As in upstream, numbers with fractions have the American English format.
+// The CEL string function `format`, as in `'%s is %d'.format([name, 5])`. As in Kubernetes, decimal numbers use the
+// American English format.
 
 enum TextFormat {
     static let digitsDefault = 6
@@ -123,7 +124,7 @@ enum TextFormat {
         return (isNegative ? "-" : "") + whole + (parts.count > 1 ? "." + parts[1] : "")
     }
 
-    /// `1.5e+03` as `1.5 x 10 to the 03`, in small raised digits.
+    /// Formats `1.5e+03` as `1.5 x 10` with a superscript exponent.
     private static func scientific(_ text: String) -> String {
         let parts = text.split(separator: "e")
         guard parts.count == 2 else { return grouped(text) }

@@ -1,4 +1,4 @@
-// Functions of texts: `trim`, `split`, `substring`, `format` and others. Positions count characters.
+// CEL string functions: `trim`, `split`, `substring`, `format` and others. Positions count characters, not bytes.
 
 enum TextLibrary {
     static let overloads: [Overload] = [places, changes, lists, formats].flatMap { $0 }

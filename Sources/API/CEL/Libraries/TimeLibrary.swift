@@ -1,4 +1,4 @@
-// Parts of times and durations: `t.getHours('Europe/Berlin')`.
+// CEL accessors of timestamps and durations: `t.getHours('Europe/Berlin')`.
 
 enum TimeLibrary {
     private struct Part: Sendable {

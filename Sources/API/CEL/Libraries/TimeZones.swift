@@ -1,5 +1,5 @@
-// Offsets from UTC: `+05:30`, or the name of a zone, whose rules come from the system's database. Each file is read
-// once. This is the only I/O of the module.
+// Resolves a time zone for CEL: either a fixed offset (`+05:30`) or a zone name from the system's tz database. Each
+// zone file is read once. This is the module's only I/O.
 import API
 import Synchronization
 

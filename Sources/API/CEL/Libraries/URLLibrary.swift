@@ -1,4 +1,4 @@
-// Parts of URLs: `url('https://example.com/a').getHost()`.
+// The CEL library for URLs: `url('https://example.com/a').getHost()`.
 
 enum URLLibrary {
     private static let type = CELType.object("kubernetes.URL")

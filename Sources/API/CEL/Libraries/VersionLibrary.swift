@@ -1,4 +1,4 @@
-// Semantic versions: `semver('1.2.3').isLessThan(semver('2.0.0'))`.
+// The CEL library for semantic versions: `semver('1.2.3').isLessThan(semver('2.0.0'))`.
 import API
 
 package struct SemanticVersion: Sendable, Hashable {

@@ -1,6 +1,6 @@
-// Regular expressions with RE2's syntax and meaning: no look-around, no back-references, time proportional to the text
-// times the pattern. The search follows all alternatives at the same time; of several matches the first in the
-// pattern's order wins.
+// A regular-expression engine with RE2's syntax and semantics: no look-around, no back-references, and time
+// proportional to input length times pattern length. It runs all alternatives in parallel (a Pike VM); among several
+// matches, the pattern's first alternative wins.
 
 struct Pattern: Sendable {
     /// A pattern with more instructions is refused.

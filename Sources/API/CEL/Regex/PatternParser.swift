@@ -1,4 +1,4 @@
-// Parses patterns. Errors are those of Go's `regexp`, which clients see in messages.
+// Parses regular expressions. Error messages match Go's `regexp`, because clients see them.
 
 indirect enum PatternNode {
     case empty

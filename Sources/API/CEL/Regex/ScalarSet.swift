@@ -1,4 +1,4 @@
-// Sets of characters in patterns: ranges, and categories of Unicode.
+// Character classes of regular expressions: ranges and Unicode categories.
 
 struct ScalarSet: Sendable {
     private var ranges: [ClosedRange<UInt32>] = []

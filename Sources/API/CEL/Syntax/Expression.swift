@@ -1,6 +1,7 @@
-// The tree of an expression. Macros are expanded: the tree contains only literals, names, selections, calls,
-// constructors and folds. It exists while one text is compiled; the checker writes its results into the nodes. A node
-// may occur at two places (`optMap` reads its target twice), so that the tree never grows beyond the text.
+// The syntax tree of a CEL expression, after macro expansion. It contains only literals, names, selections, calls,
+// constructors and folds (comprehensions). It exists only during compilation, and the type checker writes its results
+// into the nodes. A node may be referenced twice (`optMap` reads its target twice), so the tree stays linear in the
+// size of the source.
 
 final class Expression {
     indirect enum Kind {

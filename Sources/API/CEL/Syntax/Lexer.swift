@@ -1,5 +1,5 @@
-// Divides a text into tokens, in one pass. Invalid characters are reported with the messages of upstream's lexer, and
-// skipped.
+// The CEL lexer: splits the source into tokens in one pass. It reports invalid characters with cel-go's messages, and
+// skips them.
 
 struct Lexer {
     private let source: Source

@@ -1,4 +1,4 @@
-// The values of literal texts and bytes: without quotes, escapes replaced.
+// Decodes CEL string and bytes literals: removes the quotes and resolves escapes.
 
 enum Literal {
     /// The reason why a literal has no value.

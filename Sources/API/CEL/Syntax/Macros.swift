@@ -1,5 +1,5 @@
-// Macros: calls that the parser replaces by folds and tests (`has`, `all`, `exists`, `map`, ...). The trees are
-// upstream's, so that costs and messages are the same.
+// Expands CEL macros (`has`, `all`, `exists`, `map`, ...) to comprehensions and presence tests. The resulting trees
+// match cel-go's, so that costs and error messages are the same.
 
 /// Builds the tree of one macro. Messages about any of its nodes point to the call.
 private struct Expansion {

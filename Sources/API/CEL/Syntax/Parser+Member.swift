@@ -1,5 +1,5 @@
-// Parses the strongest bindings: literals, names, constructors, and the selections and calls that follow them with `.`,
-// `[` and `(`.
+// Parses the CEL expressions with the highest precedence: literals, names, constructors, and the selections, indexes
+// and calls that follow them.
 
 extension Parser {
     mutating func member(isSigned: Bool) throws(Stop) -> Expression {

@@ -1,6 +1,5 @@
-// Parses tokens into a tree, by recursive descent. The first syntax error ends the parsing; messages are those of
-// upstream's parser. Nesting is limited, and chains of `&&` and `||` become balanced trees, so that no text exhausts
-// the stack.
+// The CEL parser, by recursive descent. It stops at the first syntax error, with cel-go's message. Nesting is limited,
+// and chains of `&&` and `||` become balanced trees, so that no input can overflow the stack.
 
 struct Parser {
     /// Extensions of the standard syntax.
@@ -151,7 +150,7 @@ struct Parser {
     }
 }
 
-// Operators, from the weakest to the strongest binding.
+// Operators, from the lowest to the highest precedence.
 extension Parser {
     mutating func expression() throws(Stop) -> Expression {
         depth += 1

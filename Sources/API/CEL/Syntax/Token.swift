@@ -1,4 +1,4 @@
-// The tokens of an expression's text.
+// The tokens of a CEL expression.
 
 struct Token {
     enum Kind: Hashable {

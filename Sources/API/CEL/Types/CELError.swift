@@ -1,5 +1,5 @@
-// The errors of the module: issues of a text that does not compile, and failures of an evaluation. Messages are
-// upstream's, since clients show and match them.
+// CEL errors: compile errors and evaluation failures. The messages match Kubernetes', because clients show and match
+// them.
 
 /// The reason why an evaluation has no value: `no such key: a`, `division by zero`.
 package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
@@ -25,8 +25,8 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var description: String { message }
 
-    /// For operators whose result one side can decide: returns the failure to keep until then. Throws one that ends the
-    /// whole evaluation.
+    /// For `&&`, `||` and similar operators: returns a failure that the other operand may still override. Throws a
+    /// failure that ends the whole evaluation.
     static func absorbed(_ error: any Error, after first: CELFailure?) throws(CELFailure) -> CELFailure {
         let failure = CELFailure(error)
         if failure.kind != .value { throw failure }

@@ -1,4 +1,4 @@
-// Upstream's limits and budgets. They decide which rules a cluster accepts, so the figures must be exactly the same.
+// Kubernetes' CEL cost limits and budgets. They decide which rules a cluster accepts, so the values must match exactly.
 
 package enum CELLimits {
     /// The cost limit of one call of a rule.

@@ -1,6 +1,6 @@
-// The shape of the data that an expression reads. Schemas of CustomResourceDefinitions, the table of built-in kinds and
-// the variables of policies are all converted to it. The checker reads the types, the evaluator the meaning of the data
-// (a text with format `date-time` is a time), and the estimate the sizes. Immutable.
+// The schema of the data that a CEL expression reads. Schemas of CustomResourceDefinitions, the table of built-in kinds
+// and the variables of policies are all converted to it. The checker reads the types, the evaluator the meaning of the
+// data (a text with format `date-time` is a time), and the estimate the sizes. Immutable.
 import API
 
 package final class CELSchema: Sendable {

@@ -1,5 +1,5 @@
-// The types of expressions. The checker infers them, environments declare variables with them, and libraries declare
-// functions with them. A value. The text of a type is upstream's, since clients see it in messages.
+// CEL types. The checker infers them, environments declare variables with them, and libraries declare functions with
+// them. Type names match Kubernetes', because clients see them in messages.
 
 package indirect enum CELType: Sendable, Hashable {
     /// The type is known only during the evaluation.

@@ -1,4 +1,4 @@
-// Names of properties as expressions write them: `a-b` is `a__dash__b`, `namespace` is `__namespace__`.
+// Escapes property names for CEL: `a-b` becomes `a__dash__b`, and `namespace` becomes `__namespace__`.
 
 package enum PropertyName {
     static let reserved: Set<String> = [

@@ -1,5 +1,4 @@
-// Operators on values. An operator refuses types that it does not support with `no such overload`. Whole numbers never
-// overflow.
+// CEL's arithmetic operators. Unsupported operand types fail with `no such overload`. Integers never wrap around.
 import API
 
 enum Arithmetic {

@@ -1,4 +1,4 @@
-// Lengths of time in nanoseconds, in Go's notation (`1h30m`, `1.5s`).
+// CEL durations, stored in nanoseconds and written in Go's notation (`1h30m`, `1.5s`).
 
 package struct CELDuration: Sendable, Hashable {
     package let nanoseconds: Int64

@@ -1,6 +1,5 @@
-// Maps: computed ones, in the order of their keys' insertion, and objects of data, whose members are read when an
-// expression needs them. Keys are booleans, whole numbers and texts. Equal numbers are the same key, whatever their
-// types are.
+// CEL maps. A computed map keeps insertion order; a map backed by object data reads its members lazily. Keys are
+// booleans, integers and strings. Numerically equal keys are the same key, whatever their types.
 import API
 
 package enum CELMap: Sendable {

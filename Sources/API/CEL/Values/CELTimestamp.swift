@@ -1,5 +1,5 @@
-// Points in time between the years 1 and 9999, with nanoseconds. The offset from UTC of a parsed text is kept only for
-// printing and does not affect comparisons.
+// CEL timestamps: points in time between the years 1 and 9999, with nanoseconds. The offset from UTC of a parsed text
+// is kept only for printing and does not affect comparisons.
 import API
 
 package struct CELTimestamp: Sendable {

@@ -1,4 +1,5 @@
-// Converts data to values by its schema, and values back to data: the result of a mutating policy becomes a patch.
+// Converts JSON to CEL values according to its schema, and back. The reverse turns the result of a mutating policy into
+// a patch.
 import API
 
 extension CELValue {

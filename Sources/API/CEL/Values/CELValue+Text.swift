@@ -1,4 +1,4 @@
-// Values as texts: as literals of the language (tests and messages), and in the form that Go's errors contain.
+// Formats CEL values as strings: as CEL literals (for tests and messages), and as Go prints them in errors.
 import API
 
 extension CELValue: CustomStringConvertible {

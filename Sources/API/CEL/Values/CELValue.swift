@@ -1,5 +1,5 @@
-// The values of expressions. Data of objects stays a JSON tree (`CELList.data`, `CELMap.data`), of which an expression
-// reads the parts that it needs; everything else is a plain value. Copies are cheap, and no mutable data is shared.
+// CEL runtime values. Object data stays a JSON tree (`CELList.data`, `CELMap.data`) that expressions read lazily;
+// everything else is a plain value. Copies are cheap, and no mutable data is shared.
 import API
 
 package enum CELValue: Sendable {

@@ -1,5 +1,5 @@
-// Order and equality. Numbers of different types are compared by value. Values of other different types are unequal,
-// which is not an error. Comparing large values counts steps, so that no expression runs forever.
+// Ordering and equality of CEL values. Numbers of different types are compared by value. Values of other different
+// types are unequal, which is not an error. Comparing large values counts steps, so that no expression runs forever.
 import API
 
 /// The number of elementary steps that an evaluation may still take.

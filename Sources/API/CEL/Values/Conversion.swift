@@ -1,5 +1,5 @@
-// Conversions between types: `int('5')`, `string(1.5)`. A value without a counterpart in the other type is an error;
-// only fractions are rounded silently.
+// CEL type conversions: `int('5')`, `string(1.5)`. A value without a counterpart in the other type is an error; only
+// fractions are rounded silently.
 import API
 
 enum Conversion {

@@ -1,4 +1,4 @@
-// Numbers in Go's format: `string(1e6)`, `'%.2f'.format([x])`.
+// Formats numbers as Go does, for CEL's `string(1e6)` and `'%.2f'.format([x])`.
 import Glibc
 
 enum GoNumber {
