@@ -1,5 +1,5 @@
-// The directory that one replica owns: made with mode 0700, locked for as long as the process lives, so that two
-// processes never write one log. The names of its files are decided here.
+// A replica's data directory. It is created with mode 0700 and locked while the process runs, so that two processes
+// never write the same log. This file also defines the names of the files in it.
 import Glibc
 
 /// An opened and locked data directory.
@@ -22,8 +22,7 @@ package final class DataDirectory: Sendable {
 
     var logPath: String { path + "/raft.log" }
     var statePath: String { path + "/state.sqlite" }
-    /// Renames the state database, so that it can be examined. The first one set aside is kept, and of later ones the
-    /// last.
+    /// Renames the state database, so that it can be examined later. Only the first and the latest such file are kept.
     func setAsideState() throws(DiskError) {
         let suffix = access(path + "/state.sqlite.damaged", F_OK) == 0 ? ".damaged-2" : ".damaged"
         for name in ["state.sqlite", "state.sqlite-wal", "state.sqlite-shm"] {
@@ -45,8 +44,8 @@ package final class DataDirectory: Sendable {
     var markPath: String { path + "/raft.mark" }
     private var newMarkPath: String { markPath + ".new" }
 
-    /// Opens `raft.mark`. An unreadable one stays in place, beside a new one, until it is known that other members can
-    /// replace what it told.
+    /// Opens `raft.mark`. If it is unreadable, a new one is created beside it. The old one stays until it is certain
+    /// that other members can make up for its loss.
     func openMark(_ read: @escaping ReadCall) throws(DiskError) -> (file: LogMarkFile, wasLost: Bool) {
         let mark = try LogMarkFile(path: markPath, read: read)
         guard try mark.isLost() else { return (mark, false) }
@@ -59,7 +58,8 @@ package final class DataDirectory: Sendable {
         try Self.sync(path)
     }
 
-    /// A file that exists while a member has not caught up since it started with an empty disk: it may have lost one.
+    /// A marker file that exists from a start with an empty disk until the member has caught up. Such a member may have
+    /// lost an earlier disk.
     private var newbornPath: String { path + "/newborn" }
     var isNewborn: Bool { access(newbornPath, F_OK) == 0 }
 
@@ -85,7 +85,7 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// A log of an earlier format cannot be read, and without it this peer does not know what it voted.
+    /// Refuses a log in an earlier format: it cannot be read, and without it this member does not know how it voted.
     func refuseOldLog() throws(DiskError) {
         guard access(path + "/raft.sqlite", F_OK) != 0 else {
             throw .failed("\(path)/raft.sqlite is a log of an earlier format: remove the directory and join anew")

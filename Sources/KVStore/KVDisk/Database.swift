@@ -1,6 +1,5 @@
-// One SQLite connection and its prepared statements: the only place that calls SQLite. Confined to one thread at a time
-// by its owner. Any result that is not expected is thrown with SQLite's own words; nothing is retried here and nothing
-// is ignored.
+// A wrapper around one SQLite connection and its prepared statements; no other code calls SQLite. Its owner must use it
+// from one thread at a time. Every unexpected result is thrown with SQLite's message; nothing is retried or ignored.
 import CSQLite
 import Glibc
 
@@ -25,13 +24,14 @@ package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
 /// Unchecked: SQLite does not guard this connection; its owner uses it from one thread at a time, under a lock of its
 /// own.
 final class Database: @unchecked Sendable {
-    /// A longer WAL is cut to this when it begins again after a checkpoint.
+    /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
     static let walBytesKept = 32 << 20
     enum Durability: String { case full = "FULL", normal = "NORMAL" }
     private let handle: OpaquePointer
     private let path: String
     private var statements: [String: Statement] = [:]
-    /// The disk could not write or sync, which is final for this process: a second sync would succeed and mean nothing.
+    /// A write or sync failed. This is fatal for the process, because a repeated sync would report success without
+    /// making the data durable.
     private var failure: String?
     /// A page could not be read. SQLite reads a page before it writes it, so this file cannot `become` another
     /// database.
@@ -40,7 +40,7 @@ final class Database: @unchecked Sendable {
         SQLITE_IOERR | 1 << 8, SQLITE_IOERR | 2 << 8, SQLITE_IOERR | 32 << 8, SQLITE_IOERR | 33 << 8
     ]
 
-    /// `vfs`: SQLite's name for the files to use; nil: real files, paced (`PacedFiles`).
+    /// `vfs` names the SQLite file layer to use; nil selects `PacedFiles`.
     init(path: String, durability: Durability, vfs: String? = nil) throws(DiskError) {
         var opened: OpaquePointer?
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
@@ -75,7 +75,7 @@ final class Database: @unchecked Sendable {
         if let failure { throw .failed(failure) }
     }
 
-    /// A prepared statement, ready to be bound; the same text gives the same one.
+    /// Returns a prepared statement, ready for binding. Statements are cached by their text.
     func prepare(_ sql: String) throws(DiskError) -> Statement {
         try refuseAfterFailure()
         if let known = statements[sql] {
@@ -90,7 +90,7 @@ final class Database: @unchecked Sendable {
         return statement
     }
 
-    /// All or nothing.
+    /// Runs `body` in a transaction.
     func transaction(_ body: () throws(DiskError) -> Void) throws(DiskError) {
         try execute("BEGIN IMMEDIATE")
         do throws(DiskError) {
@@ -102,7 +102,8 @@ final class Database: @unchecked Sendable {
         }
     }
 
-    /// Moves the WAL into the database and syncs both. Answers the pages that were in the WAL; all of them are moved.
+    /// Checkpoints: moves the whole WAL into the database and syncs both. Returns the number of pages that were in the
+    /// WAL.
     @discardableResult
     func checkpoint() throws(DiskError) -> Int {
         try refuseAfterFailure()

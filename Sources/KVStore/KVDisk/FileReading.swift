@@ -1,5 +1,5 @@
-// Reads whole files from a disk that may fail. An unreadable part counts as damage, like an altered one: it reads as
-// zeros, a page at a time, and the caller learns how many bytes that were.
+// Reads whole files from a disk that may have bad sectors. An unreadable page is returned as zeros, and the caller
+// learns how many bytes were lost.
 import Glibc
 
 /// Reads as `pread` does; tests let it fail.

@@ -1,5 +1,5 @@
-// The state of a replica as found at start: read, compared with its checksums, and rebuilt if the log still has all
-// entries. It uses the log only as it was when opened, so it can be read while the log is already written to.
+// Loads a replica's state at startup: reads it, verifies its checksums, and rebuilds a corrupt state if the log still
+// has all entries. It uses only a snapshot of the log from when that was opened, so the log can be written meanwhile.
 import KVCore
 import Raft
 
@@ -15,8 +15,8 @@ package struct FoundState: Sendable {
     /// The directory held neither state nor log.
     package let isNew: Bool
 
-    /// `log`: as it was opened. `initial`: the members of a new cluster. `anew`: makes an empty state database in place
-    /// of an unreadable file.
+    /// `log` is the log as it was when opened. `initial` lists the members of a new cluster. `anew` creates an empty
+    /// state database in place of an unreadable file.
     package init(
         _ opened: StateStore, _ log: LogStore.Found, initial: Configuration,
         anew: (() throws(DiskError) -> StateStore)? = nil

@@ -1,6 +1,6 @@
-// The mark: how far the log was once durably saved, kept in a file apart from the log. It is written after a save, so
-// it may lag but never lead; a log that ends below it was damaged, not short, and its owner must not vote until it has
-// fetched what it lost.
+// The file `raft.mark`, which records how far the Raft log was durably saved. It is written after the log, so it may
+// lag behind the log but is never ahead of it. A log that ends before the mark has therefore lost entries, and the
+// member must not vote until it has fetched them again.
 import Glibc
 import KVCore
 import Raft
@@ -76,7 +76,7 @@ final class LogMarkFile: Sendable {
         return false
     }
 
-    /// `isSynced`: before a truncation it must be durable.
+    /// Pass `isSynced` before truncating the log: the mark must be durable first.
     func write(_ bytes: [UInt8], isSynced: Bool) throws(DiskError) {
         guard pwrite(descriptor, bytes, bytes.count, 0) == bytes.count else { throw LogSegment.error(path) }
         if isSynced, fdatasync(descriptor) != 0 { throw .failed("\(path): fdatasync: errno \(errno)") }

@@ -1,12 +1,12 @@
-// The log's view of a disk. The same log runs on files and, in simulations, on a twin of them that tears writes, loses
-// unsynced ones, and alters stored bytes.
+// The storage interface of the Raft log. Production uses files. The simulator uses a fake that tears writes, loses
+// unsynced ones and corrupts stored bytes.
 
 /// A part of the log that is written from front to back.
 package protocol LogMediumSegment: AnyObject {
     var number: UInt64 { get }
     /// In bytes.
     var capacity: Int { get }
-    /// Durable when it returns. A failed sync is never tried again: what it left on disk is not known.
+    /// Writes and syncs. A failed sync is never retried, because the contents of the disk are unknown afterwards.
     func write(_ bytes: [UInt8], at offset: Int) throws(DiskError)
     /// All bytes from the first on; the end may be missing where it was never written.
     func read() throws(DiskError) -> [UInt8]
@@ -22,7 +22,7 @@ extension LogMediumSegment {
 package protocol LogMedium: AnyObject {
     /// The segments that are there, by number.
     func open() throws(DiskError) -> [any LogMediumSegment]
-    /// A segment with room for so many bytes, which may hold old ones. Its name is durable when this returns.
+    /// Creates a segment with at least this capacity; it may contain old bytes. Its name is durable on return.
     func make(_ number: UInt64, bytes: Int) throws(DiskError) -> any LogMediumSegment
     /// The segment's entries are no longer needed; its file may be written again.
     func retire(_ segment: any LogMediumSegment) throws(DiskError)

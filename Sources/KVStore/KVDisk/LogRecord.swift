@@ -1,14 +1,14 @@
-// The records of a log segment and their bytes: length, kind, body, and a check that chains each record to all before
-// it. Pure. A record that was torn, altered, or left behind from an earlier use of the file breaks the chain;
-// everything after it is ignored.
+// The record format of log segments: length, kind, body, and a checksum that chains each record to all earlier ones. A
+// record that is torn, corrupt or left over from an earlier use of the file breaks the chain, and everything after it
+// is ignored. No I/O.
 import KVCore
 import Raft
 
-/// The head of a segment: all that is needed of the segments before it.
+/// The header of a segment: everything that a reader needs to know about earlier segments.
 struct LogHead: Hashable, Sendable {
     static let format: UInt64 = 1
     var number: UInt64
-    /// The chain at the end of the segment before.
+    /// The chained checksum at the end of the previous segment.
     var previous: UInt64
     var hardState: HardState
     var base: EntryID
@@ -27,7 +27,7 @@ enum LogRecord: Hashable, Sendable {
     case reset(EntryID)
 }
 
-/// Records on their way to one write.
+/// Records that are collected for one write.
 struct LogBatch {
     static let overheadBytes = 13
     private var writer = ByteWriter()
@@ -38,7 +38,7 @@ struct LogBatch {
     var bytes: [UInt8] { writer.bytes }
     var count: Int { writer.bytes.count }
 
-    /// Empties it, keeping the room.
+    /// Empties the batch and keeps its capacity.
     mutating func begin(after chain: UInt64) {
         self.chain = chain
         writer.bytes.removeAll(keepingCapacity: true)

@@ -1,6 +1,6 @@
-// Files of the log: preallocated and written from front to back, so that a save is one write and one sync of data
-// without a change of metadata. A segment whose entries are not needed is kept as a spare and written again. The only
-// place that makes, renames and removes these files.
+// The segment files of the Raft log. They are preallocated and written sequentially, so that a save is one write and
+// one data sync, without a metadata update. A segment whose entries are no longer needed is kept as a spare and reused.
+// No other code creates, renames or removes these files.
 import Glibc
 
 /// One open segment.
@@ -24,7 +24,7 @@ final class LogSegment: LogMediumSegment, Sendable {
 
     deinit { close(descriptor) }
 
-    /// Durable when it returns. A failed sync is never tried again: what it left on disk is not known.
+    /// Writes and syncs. A failed sync is never retried, because the contents of the disk are unknown afterwards.
     func write(_ bytes: [UInt8], at offset: Int) throws(DiskError) {
         try LogSegment.write(bytes, descriptor, offset, path)
         guard fdatasync(descriptor) == 0 else { throw .failed("\(path): fdatasync: errno \(errno)") }
@@ -108,7 +108,7 @@ final class LogFolder: LogMedium {
             if name.hasSuffix(".log"), let number = UInt64(name.dropLast(4)) { numbers.append(number) }
             errno = 0
         }
-        // Without all names the log would look short.
+        // If the directory cannot be listed completely, the log would wrongly look shorter.
         guard errno == 0 else { throw .failed("\(path): readdir: errno \(errno)") }
         var segments: [any LogMediumSegment] = []
         for number in numbers.sorted() { segments.append(try openSegment(number)) }

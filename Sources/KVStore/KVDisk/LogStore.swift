@@ -1,6 +1,6 @@
-// The Raft log, term and vote on disk: records appended to preallocated segments, one write and one sync a batch of
-// saves. Records are chained by checksums, so that torn and altered ones are found when the log is read; the mark tells
-// a damaged log from a short one. Used by one thread; a save that throws was not done.
+// Stores the Raft log, term and vote on disk. Records are appended to preallocated segments, with one write and one
+// sync per batch. Chained checksums reveal torn and corrupt records, and `LogMark` reveals a lost end of the log. Only
+// one thread uses it. A save that throws has not happened.
 import KVCore
 import Raft
 
@@ -21,12 +21,12 @@ package final class LogStore: @unchecked Sendable {
     private var recorded = HardState()
     package private(set) var base = EntryID.zero
     package private(set) var last = EntryID.zero
-    /// Of the last record.
+    /// The chained checksum of the last record.
     private var chain: UInt64 = 0
     /// One for each of the entries after `base`.
     private var places: [Place] = []
-    /// The mark that the log did not reach when it was read. It stays on disk until the commit index has passed it:
-    /// otherwise a second start would take the damaged log for a short one.
+    /// The mark, if the log ended before it at startup. It stays on disk until the commit index has passed it;
+    /// otherwise the next start would not notice the lost entries.
     private var owed: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at start.
@@ -71,9 +71,9 @@ package final class LogStore: @unchecked Sendable {
             index: owed?.index ?? last.index, chain: owed?.chain ?? places.last?.chain ?? 0, isSynced: isRepaired)
     }
 
-    /// The hard state comes first: if only the front of a batch reaches the disk, it must include the terms of the
-    /// entries. But its commit index must not cover entries of this batch yet: with the front alone, the entries that
-    /// they replace would count as committed. The new commit index comes last.
+    /// Encodes a batch in a crash-safe order, because only a prefix of it may reach the disk. Term and vote come first,
+    /// so that they cover the entries' terms. The new commit index comes last: otherwise old entries that this batch
+    /// replaces could count as committed.
     private func record(_ saves: [Save]) throws(DiskError) {
         batch.begin(after: chain)
         batchChains.removeAll(keepingCapacity: true)
@@ -147,7 +147,7 @@ package final class LogStore: @unchecked Sendable {
         }
     }
 
-    /// A new segment when the present one has no room for so many bytes.
+    /// Starts a new segment if the current one has no room for this many bytes.
     private func makeRoom(_ bytes: Int) throws(DiskError) {
         if let segment = segments.last, end + bytes <= segment.capacity { return }
         try seal()
@@ -163,9 +163,9 @@ package final class LogStore: @unchecked Sendable {
         chain = batch.chain
     }
 
-    /// Ends a segment. Old records may lie behind the end, from a torn batch or from before damage was found. If equal
-    /// records were written before them, the old ones would fit the chain: a start would read them, and reject the next
-    /// segment, which follows on this end.
+    /// Seals a segment. Stale records may lie beyond its end, from a torn batch or from before a repair. If identical
+    /// records were written before them, they would fit the checksum chain again. The next start would then read them
+    /// and reject the following segment.
     private func seal() throws(DiskError) {
         guard let segment = segments.last, end + LogBatch.overheadBytes <= segment.capacity else { return }
         try segment.write([0, 0, 0, 0], at: end)
@@ -183,7 +183,7 @@ package final class LogStore: @unchecked Sendable {
         return kept
     }
 
-    /// The mark must not lead: it is lowered durably before entries are removed.
+    /// The mark must never be ahead of the log, so it is lowered durably before entries are removed.
     private func lowerMark(to kept: LogIndex) throws(DiskError) {
         guard owed == nil else { return }
         try writeMark(index: kept, chain: place(of: kept)?.chain ?? 0, isSynced: true)
@@ -235,7 +235,7 @@ extension LogStore {
         package var hardState: HardState
         package var base: EntryID
         package var entries: [Entry]
-        /// The log ends below its mark.
+        /// Whether the log ends before its mark, that is, has lost entries.
         var isOwing = false
 
         /// Nothing was ever saved in it.
@@ -286,16 +286,16 @@ extension LogStore {
         return Found(hardState: hardState, base: base, entries: replay.entries, isOwing: owed != nil)
     }
 
-    /// The last process may have ended because a sync failed. Its writes are visible then but may not be on the disk,
-    /// and a later sync would not report that: only bytes that are written again are surely synced.
+    /// Rewrites the end of the log, because the previous process may have exited after a failed sync. Its writes would
+    /// then be in the page cache but not on disk, and a later sync would neither write them nor report an error.
     private func writeAgain() throws(DiskError) {
         guard let segment = segments.last else { return }
         try segment.write(Array(try segment.read().prefix(end)), at: 0)
     }
 
-    /// Takes over a newer term or vote from the mark, because a log that lost its end may have lost those as well. The
-    /// log is whole if it has committed up to the mark, or has the same entry there. Returns whether the mark tells
-    /// more than the log.
+    /// Adopts a newer term or vote from the mark, because a log that lost its end may have lost those too. The log is
+    /// complete if it has committed up to the mark, or has the same entry there. Returns whether the mark is ahead of
+    /// the log.
     private func heed(_ mark: LogMark) -> Bool {
         if mark.term > hardState.term || (mark.term == hardState.term && hardState.vote == nil) {
             (hardState.term, hardState.vote) = (mark.term, mark.vote)
@@ -305,8 +305,8 @@ extension LogStore {
         return owed != nil || hardState != recorded
     }
 
-    /// Combines log and state into the data from which Raft goes on. A state ahead of the log, or of another history,
-    /// is an installed snapshot: the log begins again after it.
+    /// Combines log and state into Raft's restart data. If the state is ahead of the log or conflicts with it, it is an
+    /// installed snapshot, and the log restarts after it.
     package func restored(
         _ found: Found, applied: EntryID, configuration: Configuration
     ) throws(DiskError) -> Restored {

@@ -1,6 +1,6 @@
-// The member list, kept apart from the state database: a member with a damaged database must know which members to ask
-// for another one, and how many votes are a majority. It is written before the log entries with the same information
-// are removed.
+// A copy of the member list outside the state database. A member with a corrupt database needs it to know whom to ask
+// for a snapshot, and how many votes are a majority. It is written before the log entries with the same information are
+// removed.
 import Glibc
 import KVCore
 import Raft

@@ -1,28 +1,27 @@
-// SQLite's files for Unix, with two additions. First, written data of a database or its WAL is sent on to the disk
-// early, a little at a time: otherwise the next sync writes tens of megabytes at once, and the log's syncs on the same
-// disk wait for them. This makes nothing durable, and SQLite's own syncs stay as they are. Second, read errors are told
-// apart from altered pages.
-// SQLite's facts (https://www.sqlite.org/vfs.html): an open file is memory of SQLite's that begins with its methods.
+// A SQLite file layer (VFS) that wraps the standard Unix one, with two additions. First, it starts writeback of written
+// data early, in small pieces. Otherwise the next sync would flush tens of megabytes at once and delay the Raft log's
+// syncs. Durability still comes only from SQLite's own syncs. Second, it distinguishes read errors from corrupt pages.
+// See https://www.sqlite.org/vfs.html: SQLite allocates each open file, which begins with its method table.
 import CSQLite
 import Glibc
 import Synchronization
 
 enum PacedFiles {
-    /// After so many written bytes the writer sends them on to the disk.
+    /// Writeback starts after this many written bytes.
     static let bytesMax = 256 << 10
 
-    /// SQLite's name for these files; nil: they cannot be registered, and SQLite's own are used.
+    /// The name of this VFS; nil if it cannot be registered, in which case SQLite's default is used.
     static let name: String? = register()
 
-    /// Stands in memory behind SQLite's own open file.
+    /// The pacing state of a file, stored in memory right after SQLite's own file structure.
     fileprivate struct Pace {
         let methods: UnsafePointer<sqlite3_io_methods>
         /// A descriptor of our own: the kernel reports a failed write once to each descriptor, so SQLite's still gets
         /// the error.
         let descriptor: Int32
-        /// Bytes since they were last sent on.
+        /// Bytes written since writeback was last started.
         var waiting = 0
-        /// The file system does not support sending on.
+        /// The file system does not support `sync_file_range`.
         var isOff = false
     }
 
@@ -53,7 +52,7 @@ enum PacedFiles {
         return sqlite3_vfs_register(entry, 0) == SQLITE_OK ? name : nil
     }
 
-    /// SQLite's methods with three of ours in place, by the address of the original ones; there are few of those.
+    /// Copies of SQLite's method tables with three methods replaced, by the address of the original table.
     private static let tables = Mutex<[UInt: UInt]>([:])
 
     fileprivate static func methods(
@@ -98,7 +97,7 @@ private func openPaced(
     return code
 }
 
-/// SQLite's own files report unreadable data in a way that its statements take for an altered page.
+/// Reports unreadable data as an I/O error. SQLite's default VFS would report it as a corrupt page.
 private func readToldApart(
     _ file: UnsafeMutablePointer<sqlite3_file>?, _ into: UnsafeMutableRawPointer?, _ count: Int32, _ offset: Int64
 ) -> Int32 {

@@ -1,12 +1,12 @@
-// A replica's storage at start: the directory is locked, log and state database are opened and read, and Raft continues
-// from both together. A member with a damaged log does not vote until it has caught up. A damaged state is fetched from
-// other members, or rebuilt from a log that still has all entries: votes and acknowledgements need only the log.
+// Opens a replica's storage at startup: locks the directory, reads the log and the state database, and combines them
+// for Raft. A member with a corrupt log does not vote until it has caught up. A corrupt state is fetched from other
+// members, or rebuilt if the log still has all entries; voting needs only the log.
 import KVCore
 import Raft
 
 /// The opened storage of one replica.
 package struct ReplicaDisk: Sendable {
-    /// Keeps the lock; nil in simulations, which run on twins of the files.
+    /// Holds the directory's lock; nil in simulations, which use fake files.
     private let directory: DataDirectory?
     package let log: LogStore
     package let found: FoundState
@@ -34,7 +34,8 @@ package struct ReplicaDisk: Sendable {
         ).whole()
     }
 
-    /// On any files: what every start does. `anew`: an empty state database in place of a file that cannot be read.
+    /// The startup logic, on real or simulated files. `anew` creates an empty state database in place of an unreadable
+    /// file.
     package init(
         _ state: StateStore, initial: Configuration, anew: (() throws(DiskError) -> StateStore)? = nil,
         medium: () throws(DiskError) -> any LogMedium

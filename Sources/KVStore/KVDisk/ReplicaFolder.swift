@@ -1,7 +1,6 @@
-// The data directory of a replica with its log open. A member that was here before can vote and acknowledge entries
-// from then on, and reads its state meanwhile, which takes seconds when it is large. The state is read first where the
-// log alone is not enough: for a new member, a single one, one that does not know the others, and one whose `raft.mark`
-// cannot be read.
+// A replica's data directory with the log opened but the state not yet loaded. A restarting member can vote and
+// acknowledge entries while it loads its state, which may take seconds. The state is loaded first if the member is new,
+// is the only one, does not know the others, or cannot read `raft.mark`.
 import KVCore
 import Raft
 

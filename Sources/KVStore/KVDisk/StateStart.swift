@@ -1,6 +1,6 @@
-// Decides where a replica begins, from the contents of state database and log. Without a usable state it begins at the
-// log's base, with the members of the copy. Without a copy it knows no members until a leader comes: it never
-// campaigns, but votes and acknowledges as its log allows.
+// Decides from which point a replica starts, given its state database and log. Without a usable state it starts at the
+// beginning of the log, with the members from `MembersCopy`. Without that copy it knows no members until a leader
+// contacts it: it never campaigns, but still votes and acknowledges entries.
 import KVCore
 import Raft
 

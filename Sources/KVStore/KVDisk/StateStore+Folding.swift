@@ -1,6 +1,6 @@
-// The table of records lags behind the history: a put appends one row, and the page of its key is written once for all
-// changes since the last time. A row tells up to which revision the table is complete. At start the revisions after
-// that are applied to it, so they must not be trimmed before.
+// Updates the table of current records lazily ("folding"). A put only appends a row to the history table. The records
+// table is brought up to date later, so each of its pages is written once for many changes. One row stores the revision
+// up to which it is complete. Later revisions are replayed at startup, so they must not be trimmed from the history.
 import KVCore
 
 /// The changes that the table of records still lacks.

@@ -54,7 +54,7 @@ extension StateStore {
 }
 
 extension StateStore {
-    /// All revisions up to this one are written, as far as this member ever had them.
+    /// All revisions up to this one that this member ever had are written.
     package var writtenRevision: Revision { guarded.withLock { $0.folding.written } }
 
     /// The times of revisions after this one, in order, and the last time before them, which also holds for this one.
@@ -89,7 +89,7 @@ extension StateStore {
     }
 }
 
-/// The further rows of large revisions. Nearly every store has none, and then nothing is looked up.
+/// The continuation rows of large revisions. Most stores have none, and then no lookup is made.
 struct HistoryParts {
     private let store: StateStore
     private let isEmpty: Bool

@@ -1,4 +1,5 @@
-// A full disk does not end the process: a write without room is rolled back, and tried again until there is room.
+// Handles a full disk for the state database: the failed write is rolled back and retried until there is space. The
+// process keeps running.
 import KVCore
 import Raft
 import Synchronization
@@ -17,9 +18,9 @@ extension StateStore {
         reusable.store(max(0, product), ordering: .relaxed)
     }
 
-    /// `wait` is asked before each further try; if it returns false, the error is thrown. The WAL itself may have
-    /// filled the disk: after a checkpoint the next transaction begins it again. But a checkpoint without room writes
-    /// pages in vain, so it is not tried each time.
+    /// Retries a write while `wait` returns true, and otherwise throws. The WAL itself may have filled the disk, and a
+    /// checkpoint lets SQLite reuse it. A checkpoint on a full disk wastes writes, so it is not attempted on every
+    /// retry.
     package func write(_ changes: StateChanges, wait: () -> Bool) throws(DiskError) {
         var failures = 0
         while true {

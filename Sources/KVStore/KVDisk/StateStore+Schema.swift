@@ -1,5 +1,5 @@
-// The tables of the state database. Their text is compared at start: a missing or altered table is damage, which
-// otherwise only a later write would find. Tables that earlier programs did not have are added.
+// The SQL schema of the state database. It is verified at startup, so that a missing or altered table is found before
+// the first write. Tables that earlier versions lacked are added.
 
 extension StateStore {
     private static let tables: [(name: String, body: String)] = [

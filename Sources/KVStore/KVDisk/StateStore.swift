@@ -1,7 +1,7 @@
-// The applied state on disk: every record, the history of kept revisions, leases, sessions, members, and how far the
-// log was applied, always in one transaction with its effects. It follows memory in batches and is synced by
-// checkpoints only; the table of records follows the history later still (see StateStore+Folding); changes that a power
-// cut removes are applied again from the log, which is never compacted beyond a checkpoint.
+// The applied state on disk, in SQLite: records, retained history, leases, sessions, members and the applied log index.
+// The index is always written in the same transaction as its effects. Changes are written in batches and synced only by
+// checkpoints. After a power cut the lost ones are replayed from the Raft log, which is never compacted beyond a
+// checkpoint. See also `StateStore+Folding.swift`.
 import KVCore
 import Raft
 import Synchronization
@@ -88,8 +88,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// One transaction. Changes that are not newer than what is there are ignored: a snapshot overtook them. Those that
-    /// do not follow on what is there are refused.
+    /// Writes the changes in one transaction. Changes that are older than the stored state are ignored, because a
+    /// snapshot has overtaken them. Changes that would leave a gap are refused.
     package func write(_ changes: StateChanges) throws(DiskError) {
         try recordingDamage { guarded throws(DiskError) in
             guard changes.counters.applied.index > guarded.applied else { return }

@@ -1,9 +1,11 @@
-// At start the visible WAL may not be on the disk: after a failed sync the kernel treats the pages as written and shows
-// them to every process, and no later sync of the file writes them or reports the loss. A checkpoint would move them
-// into the database and sync that; after a power cut an older part of the WAL would come back and overwrite it. So the
-// process that saw the failure ends, and the next one writes the visible WAL again and syncs it, before SQLite reads a
-// byte. The database's own file does not need this: until its sync has succeeded, all its changes are in the WAL.
-// SQLite's facts: https://www.sqlite.org/fileformat2.html#the_write_ahead_log, https://www.sqlite.org/vfs.html
+// Rewrites and syncs SQLite's write-ahead log (WAL) at startup, before SQLite reads it.
+//
+// After a failed sync the kernel marks the pages as clean: they stay visible in the page cache, but no later sync
+// writes them or reports the loss. A checkpoint would copy them into the database; after a power cut, the older WAL on
+// disk would then overwrite the database. So a process that sees a failed sync exits, and the next one rewrites the
+// WAL. The database file needs no such care: until its sync succeeds, all its changes are also in the WAL.
+//
+// See https://www.sqlite.org/fileformat2.html#the_write_ahead_log and https://www.sqlite.org/vfs.html.
 import CSQLite
 import Glibc
 

@@ -1,7 +1,7 @@
-// The store's problems, in the one form that `Alarm`, `Status` and the probes use. Operators do not switch alarms: they
-// follow from the state and end with their cause. Every member reports all of them: CORRUPT for each member whose state
-// is being replaced, and for member 0 while no majority agrees on a state; NOSPACE, under the reporting member's own
-// ID, while the cluster refuses writes that make the state grow.
+// etcd's alarms, as the `Alarm` and `Status` calls and the health probes report them. Alarms are derived from the
+// store's state and clear automatically; operators cannot set or disarm them. CORRUPT is reported for each member whose
+// state is being replaced, and for member 0 while no majority agrees on a state. NOSPACE is reported under this
+// member's own ID while the cluster refuses writes for lack of space.
 import KVCore
 import KVReplica
 import NetGRPC

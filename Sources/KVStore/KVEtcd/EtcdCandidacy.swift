@@ -1,6 +1,6 @@
-// The basis of locks and elections, in the same form as etcd's own clients use: each candidate creates its own key
-// below the name, bound to its lease. The oldest key owns the lock, and a later candidate waits until all older keys
-// are gone. So a lock taken through this service and one taken by a client's own recipe exclude each other.
+// The shared algorithm of etcd's locks and elections. Each candidate creates a key under the lock's name, attached to
+// its lease. The oldest key holds the lock, and a later candidate waits until all older keys are gone. etcd's client
+// library uses the same keys, so its locks and this service's locks exclude each other.
 import KVCore
 import KVReplica
 import NetGRPC
@@ -88,8 +88,7 @@ final class ChangeGate: Sendable {
 }
 
 extension EtcdService {
-    /// As in etcd, whose locks and elections work as clients of its store: a refusal by the store keeps its text and
-    /// loses its code.
+    /// Runs a lock or election call. As in etcd, an error from the store keeps its message but loses its gRPC code.
     func recipe(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
         task(call) { () async throws(GRPCStatus) in
             do throws(GRPCStatus) { return try await body() } catch {
@@ -167,7 +166,7 @@ extension EtcdService {
         }
     }
 
-    /// The youngest of the older keys.
+    /// The newest key that is older than the candidate's.
     private static func last(_ prefix: Key, before revision: Revision, _ view: KVView) -> KeyValue? {
         var found: KeyValue?
         view.forEach(.prefix(prefix)) { record in

@@ -1,4 +1,4 @@
-// etcd's flags from 3.4 to 3.6, and their effect in `tern kv`. Data, not behaviour.
+// The table of etcd's flags from 3.4 to 3.6, and how `tern kv` treats each one.
 
 extension EtcdFlags {
     /// The handling of one flag.

@@ -1,6 +1,5 @@
-// Translates the way an etcd is started (a command line in Go's syntax, and `ETCD_*` variables) into the flags of `tern
-// kv`. Pure: it is given both and reads nothing. Flags that tune etcd's own machinery are accepted without effect, with
-// a warning; flags that are not supported and unsafe to ignore are refused.
+// Translates an etcd command line (in Go's flag syntax) and `ETCD_*` variables into the flags of `tern kv`. Flags that
+// tune etcd's internals are ignored with a warning. Unsupported flags that are unsafe to ignore are refused. No I/O.
 
 /// Why a command line is refused.
 package struct EtcdFlagError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,12 +1,12 @@
-// The border to interfaces that serve the store in another form than gRPC, such as JSON over HTTP. They translate: every
-// call goes through the one service, with its rights, limits and metrics.
+// The protocol for non-gRPC front ends of the store, such as JSON over HTTP. A gateway only translates: every call
+// still goes through `EtcdService`, with its permissions, limits and metrics.
 import NIOCore
 import NetGRPC
 import NetHTTP
 
 /// An interface on the client ports of a member, beside gRPC.
 package protocol EtcdGateway: Sendable {
-    /// Called on the response's event loop. False: the request is none of this interface, and was not answered.
+    /// Called on the response's event loop. Returns false, without responding, if the request is not for this gateway.
     func answer(_ request: PlainRequest, by service: any GRPCService) -> Bool
 }
 

@@ -1,5 +1,5 @@
-// The request of a kubelet's or a balancer's probe, read from its path and query with etcd's names. Pure: it selects
-// the checks and formats their results; the caller runs them.
+// Parses etcd's health probe requests (`/livez`, `/readyz`) and formats their responses. It selects the checks, and the
+// caller runs them. No I/O.
 import NetHTTP
 
 /// `/livez` and `/readyz`, whole or one check of them.

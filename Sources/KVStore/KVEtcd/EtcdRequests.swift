@@ -1,6 +1,5 @@
-// etcd v3's requests, read from their protobuf bytes into the store's own values. Unknown fields are skipped, as
-// protobuf requires. Invalid requests are refused here, before they cost a Raft entry; the texts are etcd's, because
-// clients match them.
+// Decodes etcd v3 requests from protobuf into the store's types. Unknown fields are skipped. Invalid requests are
+// refused here, before they reach the Raft log. Error messages match etcd's, because clients match them.
 import KVCore
 import NetGRPC
 import Protobuf

@@ -1,5 +1,5 @@
-// etcd v3's responses as protobuf bytes, from the store's own values. Every response carries the header: cluster,
-// member, revision and term.
+// Encodes the store's results as etcd v3 protobuf responses. Every response has a header with cluster ID, member ID,
+// revision and term.
 import KVCore
 import KVReplica
 import Protobuf

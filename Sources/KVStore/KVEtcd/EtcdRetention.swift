@@ -1,4 +1,4 @@
-// The history that `--auto-compaction-mode` and `--auto-compaction-retention` ask to keep. Pure.
+// Parses `--auto-compaction-mode` and `--auto-compaction-retention` into a compaction policy. No I/O.
 import KVCore
 
 extension CompactionPolicy {

@@ -1,6 +1,6 @@
-// The listeners of a member. Client ports speak gRPC over HTTP/2, and HTTP/1.1 for probes and `/metrics`; optional
-// monitoring ports speak plain HTTP and serve no data. It also enters this member's client addresses into the
-// directory. It must never serve before its replica was started.
+// The etcd-facing listeners of a member. Client ports speak gRPC over HTTP/2, and HTTP/1.1 for probes and `/metrics`.
+// Optional monitoring ports speak plain HTTP and serve no data. The server also publishes this member's client URLs in
+// the member directory. It must not serve before its replica has started.
 import KVCore
 import KVReplica
 import Logging
@@ -59,7 +59,7 @@ package final class EtcdServer: Sendable {
         let forClients: @Sendable (PlainRequest) -> Void = { request in
             if configuration.gateway?.answer(request, by: service) != true { web.answer(request) }
         }
-        // Clients' certificates were good when they connected.
+        // Client certificates are verified when the connection opens.
         let checked = HTTPClosureService { request, response in
             guard let why = request.clientCertificateFailure else { return forClients(PlainRequest(request, response)) }
             response.send(status: 401, headers: [], body: ByteBuffer(string: "\(why)\n"))

@@ -1,5 +1,6 @@
-// Members. An added member starts as a learner, and asks for promotion when it has caught up, unless it was added as a
-// permanent learner. A member has one peer URL here, where etcd allows several.
+// etcd's Cluster service, which lists and changes members. An added member starts as a learner, and asks for promotion
+// when it has caught up, unless it was added as a permanent learner. A member has one peer URL here, where etcd allows
+// several.
 import KVCore
 import KVReplica
 import NetGRPC
@@ -13,7 +14,7 @@ extension EtcdService {
     /// The name of an added witness, which cannot enter its own.
     static let addedWitnessName = "witness"
 
-    /// The header of answers about members has no revision, as in etcd.
+    /// As in etcd, the header of a membership response has no revision.
     private func membersResponse(added: PeerID? = nil) -> [UInt8] {
         let members = replica.members()
         return ProtobufWriter.response(header(.zero)) { writer in

@@ -1,5 +1,5 @@
-// The Election service: the oldest key below an election's name leads, and its value is what the leader proclaims.
-// Observers get every proclamation of the present leader; a slow one gets only the latest.
+// etcd's Election service. The oldest key under the election's name is the leader, and its value is the leader's
+// proclamation. Observers get every proclamation; a slow observer gets only the latest.
 import KVCore
 import KVReplica
 import NetGRPC

@@ -1,5 +1,5 @@
-// grpc.health.v1: whether a client should use this member. It serves while it has a leader and its state is not
-// quarantined. Watchers get each change; changes that end between two checks (100 ms) are not sent.
+// The gRPC health service (grpc.health.v1). A member is SERVING while it has a leader and its state is not known to be
+// corrupt. The status is polled every 100 ms, so watchers may miss a shorter change.
 import KVReplica
 import NetGRPC
 import Protobuf

@@ -1,5 +1,5 @@
-// Range, Put, DeleteRange, Txn, Compact. Small reads run on the call's own event loop and not on the replica's. Large
-// ones run on separate threads, so that they do not delay other clients either.
+// etcd's KV service: Range, Put, DeleteRange, Txn and Compact. Small reads run on the call's own event loop and not on
+// the replica's. Large ones run on separate threads, so that they do not delay other clients either.
 import KVCore
 import KVReplica
 import NIOCore
@@ -75,7 +75,7 @@ extension EtcdService {
         }
     }
 
-    /// As fast as the client reads: the next piece is made when the last one is on its way.
+    /// Streams with backpressure: the next chunk is built when the previous one has been sent.
     private func stream(_ call: GRPCServerCall, _ pieces: RangePieces, _ header: EtcdHeader, isFirst: Bool = false) {
         guard !call.isClosed else { return }
         guard call.isWritable else { return call.onWritable { [self] in stream(call, pieces, header) } }

@@ -1,4 +1,4 @@
-// Leases of etcd's clients. Lifetimes are whole seconds; the remaining time is counted in replicated log time, not by a
+// etcd's Lease service. TTLs are whole seconds. The remaining time is measured in log time, the store's replicated
 // clock.
 import KVCore
 import KVReplica

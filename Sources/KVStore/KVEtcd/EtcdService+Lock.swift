@@ -1,4 +1,4 @@
-// The Lock service: a lock is held by the oldest key below its name; unlocking deletes the key.
+// etcd's Lock service. The oldest key under a lock's name holds the lock, and unlocking deletes that key.
 import KVCore
 import KVReplica
 import NetGRPC

@@ -1,4 +1,4 @@
-// Maintenance: calls for monitoring and for operators.
+// etcd's Maintenance service: status, hashes and other calls for monitoring and operators.
 import Glibc
 import KVCore
 import KVReplica

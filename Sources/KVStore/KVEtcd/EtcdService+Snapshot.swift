@@ -1,6 +1,6 @@
-// Maintenance.Snapshot: the whole store as a file that etcd can restore, streamed with a digest behind it. It is sent
-// while it is made: the thread that makes it waits for the client, briefly each time and a few seconds in all. A slower
-// client gets the rest from an unnamed file in the data directory, so that the state need not stay in memory for it.
+// etcd's `Maintenance.Snapshot` call: streams the whole store as a file that etcd can restore, followed by its SHA-256.
+// The file is sent while it is generated. The generating thread waits for a slow client for a few seconds in total.
+// After that it spools the rest to a temporary file in the data directory, so that it can release the state.
 import Crypto
 import Dispatch
 import Glibc

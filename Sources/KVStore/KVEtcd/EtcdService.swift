@@ -1,5 +1,5 @@
-// The etcd v3 API of a replica: routes gRPC calls by their path. It holds no state but watches and keep-alive streams
-// of its calls, and knows nothing of Raft; every write is one proposal, every linearizable read one barrier.
+// The etcd v3 API of a replica: routes gRPC calls to their handlers. Its only state is the open watch and keep-alive
+// streams. Each write becomes one Raft proposal, and each linearizable read one read barrier.
 import KVCore
 import KVReplica
 import Logging

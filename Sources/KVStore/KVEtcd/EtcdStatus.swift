@@ -1,5 +1,5 @@
-// The store's refusals with etcd's codes and texts, which clients compare. This is the only file that knows them. A
-// test checks that docs/store-calls.md lists each with its call and the test that shows it.
+// etcd's error codes and messages, which clients compare. No other file defines them. A test checks that
+// docs/store-calls.md lists each error with its call and the test that covers it.
 import KVCore
 import KVReplica
 import NetGRPC

@@ -1,4 +1,4 @@
-// A client's messages on a Watch stream, read from their bytes. Pure.
+// Decodes the messages that a client sends on an etcd Watch stream. No I/O.
 import KVCore
 import NetGRPC
 import Protobuf

@@ -1,6 +1,7 @@
-// One Watch call: any number of watches over one stream. The replica's deliveries (a revision at a time, on its thread)
-// are encoded and queued for the socket. A reader that is too slow, or a state that was replaced, ends the whole stream
-// with `unavailable`: clients then resume every watch from the last revision they saw, so nothing is lost silently.
+// One etcd Watch call, which multiplexes any number of watches over one stream. Events arrive on the replica's thread,
+// one revision at a time, and are encoded and queued for the socket. If the client is too slow or the state is
+// replaced, the whole stream ends with `unavailable`. Clients then resume each watch from its last revision, so no
+// event is lost.
 import KVCore
 import KVReplica
 import NIOCore
@@ -180,7 +181,7 @@ extension EtcdWatchStream {
         }
     }
 
-    /// To be called when a watch is synced or gone: progress may have waited for it.
+    /// Sends a deferred progress response, if it is now possible. Call it when a watch has caught up or ended.
     private func payLater() { if state.withLock({ $0.canPay }) { askProgress() } }
 }
 

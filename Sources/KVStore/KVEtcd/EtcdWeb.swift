@@ -1,6 +1,6 @@
-// Plain HTTP for probes and monitoring, with etcd's paths and bodies: on the client port, and on listeners that serve
-// nothing else. Reads only. A probe of the member itself must not depend on the others: with a lost majority it would
-// otherwise make the kubelet restart the surviving members.
+// etcd's plain HTTP endpoints for probes and monitoring, served on the client port and on the metrics listeners. They
+// only read. A liveness probe must not depend on other members, or a lost majority would make the kubelet restart the
+// surviving members.
 import KVReplica
 import NetGRPC
 import NetHTTP

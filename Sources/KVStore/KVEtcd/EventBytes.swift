@@ -1,5 +1,6 @@
-// Changes encoded as a response, once for all watches with the same events: the hub gives them one array, so the same
-// array means the same bytes. Only the watch's ID differs, and it is sent behind them.
+// Caches the encoded form of watch events, so that watchers with the same events share one encoding. `WatchHub` gives
+// such watchers the same array, so the array's address is the cache key. Only the watch ID differs, and it is appended
+// separately.
 import KVCore
 import Protobuf
 import Synchronization

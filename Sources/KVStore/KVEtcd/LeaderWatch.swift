@@ -1,5 +1,5 @@
-// Calls that a client marked with `hasleader: true` end when this member has no leader: the client then tries another
-// member instead of waiting on one that is cut off. A short time without a leader is an election and ends no call.
+// Implements etcd's `hasleader: true` call option: such calls end when this member has no leader, so that the client
+// tries another member. A grace period keeps a normal election from ending them.
 import KVCore
 import KVReplica
 import NetGRPC

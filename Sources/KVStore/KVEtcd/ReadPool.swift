@@ -40,7 +40,7 @@ enum ReadPool {
         threads.submit { state in
             waiting.subtract(1, ordering: .relaxed)
             guard case .active = state else { return call.finish(EtcdStatus.stopped) }
-            // Applies to the present thread only, since 0 means that in Linux. A refusal by the system does no harm.
+            // On Linux, ID 0 means the calling thread only. If the call fails, no harm is done.
             _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
             if !call.isClosed { body() }
         }

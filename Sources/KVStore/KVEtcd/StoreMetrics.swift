@@ -1,5 +1,5 @@
-// The replicated store's figures under the names, types and buckets that dashboards and alert rules for etcd look for.
-// Nothing is counted here: the figures of other parts are read when metrics are requested.
+// Exposes the store's metrics with the names, types and buckets that etcd dashboards and alert rules expect. It counts
+// nothing itself: it reads the replica's counters at each scrape.
 import KVCore
 import KVReplica
 import NetHTTP

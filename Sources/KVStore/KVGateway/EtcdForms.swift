@@ -1,10 +1,10 @@
-// The messages of etcd's v3 interface: fields with their numbers and types, and the names of choices. Data, not behaviour.
-// A message that is not here has no fields.
+// A table of etcd v3's protobuf messages and enums, for the JSON gateway: field names, numbers and types. A message
+// that is not listed has no fields.
 
 package enum EtcdForms {
     package static let table = FormTable(messages, choices: choices)
 
-    /// `*`: repeated. `?`: one of several fields of which a message has one, so that its default value counts, too.
+    /// `*` marks a repeated field. `?` marks a `oneof` field, whose default value is significant.
     private static let messages = """
         KeyValue key=1:bytes create_revision=2:int64 mod_revision=3:int64 version=4:int64 value=5:bytes \
             lease=6:int64
@@ -120,7 +120,7 @@ package enum EtcdForms {
         ResignResponse header=1:ResponseHeader
         """
 
-    /// By number, from 0.
+    /// The names of enum values, by number from 0.
     private static let choices = """
         EventType PUT DELETE
         Type READ WRITE READWRITE

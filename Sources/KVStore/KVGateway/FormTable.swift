@@ -1,13 +1,13 @@
-// How messages look in JSON: made once from the text of a table, then only read. Fields refer to other messages by their
-// place in the table, so that translating needs no names.
+// The parsed form of the message table in `EtcdForms.swift`, built once and then read-only. Fields refer to other
+// messages by index, so that translation needs no lookup by name.
 
 /// The fields of one message.
 package struct MessageForm: Sendable {
     package enum Kind: Sendable {
         case bytes, string, bool, int64, uint64, uint32
-        /// One of these names, by number.
+        /// An enum with these value names.
         case choice([String])
-        /// A message, by its place in the table.
+        /// A message, by its index in the table.
         case message(Int)
     }
     package struct Field: Sendable {
@@ -15,16 +15,16 @@ package struct MessageForm: Sendable {
         package var number: UInt32
         package var kind: Kind
         package var isRepeated: Bool
-        /// Its presence has a meaning.
+        /// A `oneof` field: its presence is significant.
         var isAlternative: Bool
         /// The name as it stands before the value: `"name":`.
         var label: [UInt8]
     }
     package var name: String
     package fileprivate(set) var fields: [Field] = []
-    /// Places in `fields` by number; -1: none.
+    /// Indexes into `fields` by field number; -1 if there is no such field.
     fileprivate var places: [Int] = []
-    /// Places by name: the one of the definition and the one in JSON's style, `range_end` and `rangeEnd`.
+    /// Indexes into `fields` by name, in both spellings: `range_end` and `rangeEnd`.
     fileprivate var names: [String: Int] = [:]
 
     func field(_ number: UInt32) -> Field? {
@@ -52,7 +52,7 @@ package struct FormTable: Sendable {
     package private(set) var messages: [MessageForm] = []
     private let places: [String: Int]
 
-    /// One message or choice a line: its name, then its fields or names.
+    /// Each line defines one message or enum: its name, then its fields or values.
     init(_ text: String, choices: String) {
         let rows = Self.rows(text)
         var places: [String: Int] = [:]

@@ -1,5 +1,5 @@
-// The form of errors: that of etcd 3.4 and 3.5 (`error`, `code`, `message`), which has all members of etcd 3.6's. Clients
-// read one or the other.
+// Error responses of the JSON gateway. They have the format of etcd 3.4 and 3.5 (`error`, `code`, `message`), a
+// superset of etcd 3.6's, so that clients of either version can read them.
 import API
 import NetGRPC
 

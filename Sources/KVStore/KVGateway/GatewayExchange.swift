@@ -1,6 +1,6 @@
-// One request in JSON and its call. Answers are translated when the client can take them: until then they wait as the
-// service wrote them, and count for its limits on slow clients. Large ones are translated on another thread, so that
-// they do not delay the other clients of the event loop.
+// One JSON request and the gRPC call behind it. Responses are translated only when the client can accept them; until
+// then they count against the service's limits for slow clients. Large responses are translated on another thread, so
+// that they do not block the event loop.
 import KVEtcd
 import NIOCore
 import NetGRPC

@@ -1,4 +1,4 @@
-// The paths of etcd's JSON interface and the calls behind them. Data, and the reading of request bodies.
+// Maps the URL paths of etcd's JSON interface to gRPC calls, and parses request bodies.
 import API
 
 /// One path.

@@ -1,6 +1,6 @@
-// etcd's JSON interface: `POST /v3/kv/range` and so on, for clients in languages without gRPC. It translates requests
-// and answers, and leaves every decision to the service. It must never let the page of a foreign site write: a browser
-// on the member's machine reaches a port on loopback, and sends such requests without asking anyone.
+// etcd's JSON interface (`POST /v3/kv/range` and so on), for clients without gRPC. It only translates; `EtcdService`
+// makes all decisions. It must refuse requests from web pages, or any website could write keys through a browser on the
+// member's machine.
 import KVEtcd
 import NetGRPC
 

@@ -1,9 +1,10 @@
-// JSON → protobuf, by the table of messages. Accepts what the JSON form of protobuf allows: both styles of names, numbers
-// as text, base64 of either alphabet. Unknown members are ignored, as etcd does. Pure.
+// Converts JSON to protobuf, using the message table. It accepts everything that protobuf's JSON mapping allows: both
+// spellings of field names, numbers as strings, and both base64 alphabets. Unknown fields are ignored, as in etcd. No
+// I/O.
 import API
 import Protobuf
 
-/// Why a text is no request; the sentence goes to the client.
+/// Why a request body is invalid. The message goes to the client.
 package struct GatewayRefusal: Error, Sendable, Hashable {
     package var message: String
 }

@@ -1,6 +1,6 @@
-// Protobuf → JSON text, in one pass and without a tree: answers can have a hundred thousand keys. Bytes are base64 and
-// 64-bit numbers are text, since JavaScript's numbers have 53 bits. The service writes the values of a field one after
-// the other and leaves out defaults; so does this. Pure.
+// Converts protobuf to JSON in one pass, without building a tree, because a response can have a hundred thousand keys.
+// Bytes become base64, and 64-bit numbers become strings. It relies on `EtcdService` writing the values of a repeated
+// field consecutively, and omits default values. No I/O.
 import API
 import Protobuf
 

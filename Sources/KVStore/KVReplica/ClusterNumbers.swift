@@ -1,7 +1,6 @@
-// The IDs of a new cluster and its members, computed by each member from the same flags, so that they agree without a
-// message: from the token, all names and addresses, and the name of the witness. So two clusters with the same token
-// have different IDs, and so do members with different witnesses: they never count each other's votes. Data directories
-// from before the addresses were included keep their IDs.
+// Derives the IDs of a new cluster and its members from the flags: the token, all names and addresses, and the
+// witness's name. Each member computes the same IDs without communicating. Members with different flags get different
+// cluster IDs, and never count each other's votes. Existing data directories keep their IDs.
 import KVCore
 import Raft
 

@@ -1,6 +1,6 @@
-// Free space on the data's disk, and the mark below which it is too little. The file of the state database does not
-// shrink: free space within it counts too, but for no more than half of the mark, since the log cannot use it. A low
-// disk has enough space again only a quarter above the mark, so that the answer does not alternate.
+// Decides whether the data disk is low on space. The state database never shrinks, so its internal free space counts
+// too, but only up to half of the threshold, because the log cannot use it. A low disk counts as normal again only at
+// 25 % above the threshold, to avoid flapping.
 import Glibc
 
 /// The space of a file system.
@@ -24,12 +24,12 @@ package struct DiskSpace: Hashable, Sendable {
     }
 }
 
-/// The mark, and whether the disk is below it.
+/// The threshold, and whether the free space is below it.
 package struct DiskRoom: Sendable {
-    /// The default mark is a twentieth of the file system, and at most this.
+    /// The default threshold is 5 % of the file system, but at most this.
     static let bytesMinDefault = 256 << 20
     private static let partDefault = 20
-    /// The configured mark in bytes; 0: the default, below 0: none.
+    /// The configured threshold in bytes. 0 selects the default; a negative value disables the check.
     let wish: Int
     package private(set) var isLow = false
 

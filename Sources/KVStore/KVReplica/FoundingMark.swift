@@ -1,6 +1,6 @@
-// The ID of a data directory, and the IDs of those with which it founded its cluster. It is chosen when the directory
-// is first used and lost with it: by that the other members tell an interrupted first start from a lost disk. It is in
-// a small file beside the data, durable before any message contains it.
+// The file `founding`: a random ID of this data directory, and the IDs of the directories that bootstrapped the cluster
+// with it. The ID is lost with the disk, which lets other members tell an interrupted first start from a replaced disk.
+// The file is synced before any message contains the ID.
 import KVCore
 import NetPKI
 import Raft
@@ -9,9 +9,9 @@ package struct FoundingMark: Hashable, Sendable {
     package static let fileName = "founding"
     private static let heading = "tern founding 1"
     package let directory: UInt64
-    /// The other members have told that its member may take part.
+    /// The other members have confirmed that this member may take part.
     package private(set) var hasBegun = false
-    /// The other members have told that its member may not take part: the cluster has data, and it has none.
+    /// The other members have refused this member: the cluster has data, and this member has none.
     package private(set) var isRefused = false
     /// Empty for a member that joined a cluster founded by programs without these IDs.
     package private(set) var founders: Founders = [:]

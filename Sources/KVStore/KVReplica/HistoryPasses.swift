@@ -1,6 +1,6 @@
-// History that was read lately, for all watches that begin there. When many of them resume at about the same revision
-// (their client lost its connection), the first one reads each piece from disk and the others find it here. History
-// does not change, so a piece is right until the state is replaced. Limited in bytes; empty after the last such watch.
+// A cache of history that was recently read from disk for watches. When many watches resume at about the same revision,
+// for example after a client reconnects, only the first one reads from disk. History is immutable, so entries stay
+// valid until a snapshot replaces the state. The cache is limited in bytes, and emptied after the last such watch.
 import KVCore
 
 /// The next deliveries of one watch, and the revisions that they cover.

@@ -1,6 +1,6 @@
-// Limits on reading history from disk. Each read decodes whole revisions and takes the lock of the state's writer.
-// Views wait in the pool's queue up to a limit and are refused above it. Watches that replay history go one at a time,
-// so that many of them leave threads for the rest; the others find in memory what one has read (HistoryPasses).
+// Limits concurrent reads of history from disk, because each one decodes whole revisions and takes the state writer's
+// lock. Reads of past revisions queue up to a limit and are then refused. Watches that replay history run one at a
+// time, and share their reads through `HistoryPasses`.
 import NIOCore
 import Synchronization
 

@@ -1,6 +1,5 @@
-// Writes saves to the log: those that queued while the disk was busy are the next batch. A snapshot is installed before
-// the log is reset to it. A full disk is tried again (nothing was acknowledged); any other failure ends the process: it
-// is never retried.
+// The thread that writes the Raft log. Saves that queue up while the disk is busy form the next batch. A snapshot is
+// installed before the log is reset to it. On a full disk the write is retried; any other failure ends the process.
 import Glibc
 import KVCore
 import KVDisk
@@ -169,7 +168,7 @@ package final class LogWriter: Sendable {
 }
 
 extension Clock {
-    /// Time in which the machine slept counts: promises end meanwhile.
+    /// Monotonic milliseconds, including time in suspend: lease-read promises expire during that time too.
     static func milliseconds() -> Int64 { sinceBoot() / 1_000_000 }
     static func seconds() -> Double { Double(steady()) / 1e9 }
     /// The wall clock: for display, never to decide anything.

@@ -1,5 +1,5 @@
-// Checks whether members still run before an operator gives them up: whether their peer addresses accept a connection.
-// Nothing is sent on it, so that no certificate is needed.
+// Before `tern member recover` gives members up, checks whether they are still running: whether their peer address
+// accepts a connection. Nothing is sent, so no certificate is needed.
 import KVCore
 import NIOCore
 import NIOPosix

@@ -1,6 +1,6 @@
-// The last few views of past revisions. A list in pages reads the same revision again and again, and making its view
-// means undoing all later changes. Each view keeps an old tree in memory, so there are few of them and not for long;
-// all are dropped when the state is replaced.
+// A small cache of views of past revisions. A paginated list reads the same revision repeatedly, and building its view
+// means undoing all later changes. Each view keeps an old tree alive, so the cache is small and entries expire soon. It
+// is cleared when a snapshot replaces the state.
 import KVCore
 
 package struct PastViews: Sendable {

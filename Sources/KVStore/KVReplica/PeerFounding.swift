@@ -1,5 +1,5 @@
-// The question of a member with an empty disk, and its answers, on the peer port (`Newcomer`). Programs that know only
-// the older question (`PeerInquiry`) refuse this one, and are asked the older one.
+// The peer-port request by which a member with an empty disk asks whether it may start, and its responses (see
+// `Newcomer`). Older versions refuse it; they are sent the older request, `PeerInquiry`, instead.
 import KVCore
 import NIOCore
 import Raft
@@ -101,8 +101,8 @@ extension PeerFounding {
         }
     }
 
-    /// Asks a program that does not know the new question. A program that knows it may have ended before it answered:
-    /// its answer to the older question would hide its data.
+    /// Asks a peer that does not support `PeerFounding`. A peer that does support it may merely have exited before
+    /// responding; its answer to the older request must not be trusted, because it would hide its data.
     private func askAsBefore(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> FoundingAnswer {

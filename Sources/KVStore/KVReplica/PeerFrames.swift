@@ -1,6 +1,6 @@
-// Frames between peers: four bytes of length, then the bytes. The first frame of a connection is the hello; it names
-// the cluster, the sender and the receiver, so that a peer never talks to another cluster, or to another member on a
-// reused address.
+// The framing of the peer protocol: a four-byte length, then the payload. The first frame of a connection is a hello
+// with the IDs of the cluster, the sender and the receiver. So a member never talks to another cluster, or to another
+// member that reuses an address.
 import KVCore
 import NIOCore
 import Raft

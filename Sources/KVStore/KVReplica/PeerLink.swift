@@ -1,6 +1,5 @@
-// The connection on which this replica sends to one peer: dialled, kept, and dialled again with back-off. It decides
-// nothing; it tells the transport's owner when a peer's process seems to be gone (reset, and the new connection
-// refused).
+// The outgoing connection to one peer. It redials with back-off. When the connection is reset and a new one is refused,
+// it reports that the peer's process is probably gone.
 import Glibc
 import KVCore
 import Logging
@@ -71,7 +70,7 @@ final class PeerLink: @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// The only message that the other side ever sends here: this cluster was given up.
+    /// Handles the only message that a peer sends back on this connection: this cluster was replaced by a recovery.
     private func heard(_ bytes: [UInt8]) throws {
         let notice = try SupersededNotice(decoding: bytes)
         guard notice.old == configuration.clusterID, !isClosed else { throw PeerProtocolError.malformed }

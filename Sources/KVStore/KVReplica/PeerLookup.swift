@@ -1,6 +1,6 @@
-// Questions on the peer port, from members that have no place in the cluster yet. A joining member learns the ID of the
-// cluster and its own: it finds itself in the others' directory by its address. A member with an empty disk asks
-// whether it took part before (`PeerInquiry`).
+// Peer-port requests from members that are not yet part of the cluster. With `PeerLookup` a joining member finds the
+// cluster's ID and its own, by its address. With `PeerInquiry` a member with an empty disk asks whether it has taken
+// part before.
 import KVCore
 import Logging
 import NIOCore

@@ -1,5 +1,5 @@
-// The request of a member that lost its disk, on the peer port: to take part again, under a new ID without a past. Any
-// running member answers it once the cluster has agreed (`Replica.readmit`).
+// The peer-port request by which a member that lost its disk asks to rejoin under a new ID. Any running member
+// responds, once the cluster has committed the change (`Replica.readmit`).
 import KVCore
 import NIOCore
 import Raft

@@ -1,7 +1,6 @@
-// Connections between replicas, all on the replica's event loop: each peer dials every other one and sends on the
-// connection it dialled, so each pair of peers has one connection for each direction. Nothing is queued for a peer that
-// is not connected: Raft repeats important messages. A connection that was reset and cannot be dialled again is
-// reported at once: that process is gone.
+// The connections between members, all on the replica's event loop. Each member dials every other one and sends only on
+// the connections that it dialled. Messages to a disconnected peer are dropped, because Raft retries what matters. A
+// connection that is reset and cannot be redialled is reported at once: that process is gone.
 import KVCore
 import Logging
 import NIOCore
@@ -179,7 +178,7 @@ final class PeerTransport: @unchecked Sendable {
         }
         let key = ObjectIdentifier(channel)
         inbound[key] = channel
-        // A connection that does not identify its peer in time loses its place.
+        // A connection that does not identify itself in time is closed.
         let late = eventLoop.scheduleTask(in: .milliseconds(configuration.helloMilliseconds)) {
             channel.close(promise: nil)
         }

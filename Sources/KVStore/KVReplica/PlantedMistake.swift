@@ -1,16 +1,15 @@
-// Known mistakes of replicated stores, for trying the checks of `make chaos`: `make chaos-check` must find them. Only
-// debug builds have them, and only in a process whose environment names one.
+// Deliberate consistency bugs that test the chaos checker: `make chaos-check` must detect each of them. They exist only
+// in debug builds, and only if an environment variable selects one.
 #if DEBUG
     import Glibc
     import KVCore
     import Raft
 
     enum PlantedMistake: String {
-        /// A leader counts entries as saved by followers when it has sent them: it acknowledges writes that no other
-        /// member has.
+        /// The leader treats entries as replicated as soon as it has sent them, so it acknowledges writes that only it
+        /// has.
         case acknowledgesUnreplicated = "acknowledges-unreplicated"
-        /// A leader counts its question as answered when it has asked it: it reads without knowing whether it still
-        /// leads.
+        /// The leader serves reads without waiting for the confirmation that it still leads.
         case readsUnconfirmed = "reads-unconfirmed"
 
         static let present = getenv("TERN_PLANTED_MISTAKE").flatMap { PlantedMistake(rawValue: String(cString: $0)) }

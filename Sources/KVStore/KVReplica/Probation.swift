@@ -1,5 +1,5 @@
-// A member with an empty disk asks the others before it takes part. `Newcomer` judges their answers; this repeats the
-// questions until there is a verdict.
+// Before a member with an empty disk takes part, it asks the other members whether it may. This file repeats the
+// requests until `Newcomer` reaches a verdict.
 import KVCore
 import Logging
 import NIOCore

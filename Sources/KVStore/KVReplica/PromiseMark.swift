@@ -1,5 +1,5 @@
-// Promises for lease reads bind a member for a moment, even after a restart, and even if it is restarted without lease
-// reads. So its directory remembers that it ever gave any: an empty file, durable before the first promise.
+// A marker file which records that this member has used lease reads. A follower's promise not to vote must hold across
+// a restart, even a restart without `--lease-reads`. The empty file is synced before the first promise.
 import Raft
 import System
 

@@ -1,4 +1,4 @@
-// The store as published to other threads than the replica's loop.
+// Shares the latest snapshot of the store between the replica's event loop and readers on other threads.
 import KVCore
 
 /// The snapshot for readers on other threads.

@@ -1,6 +1,6 @@
-// History that memory no longer holds, read from the state database on separate threads: views at old revisions, and
-// watches that begin there and go on in memory once they have caught up. None of this delays the replica's loop or the
-// log; the state database is asked for a few revisions at a time.
+// Reads history that is no longer in memory from the state database: views of old revisions, and watches that start at
+// one and switch to memory once they have caught up. The reads run on separate threads, a few revisions at a time, so
+// they delay neither the event loop nor the log.
 import KVCore
 import KVDisk
 import Logging
@@ -36,7 +36,7 @@ extension Replica {
                     return done(.failure(.unavailable("stopped")))
                 }
                 let result = collect(past)
-                // A caller that asks again right after the answer finds the place free.
+                // Releases the slot first, so that a caller that asks again at once is not refused.
                 historyReads.endView()
                 done(result)
             }

@@ -87,7 +87,7 @@ extension Replica {
     /// The loop publishes at the end of each round: afterwards `members()` and `status` show all earlier changes.
     private func published() async { await loop.call(orElse: ()) { _ in } }
 
-    /// Before a planned end: another voter takes over first, if there is one.
+    /// Before a graceful shutdown, transfers leadership to another voter, if there is one.
     func handOver() async {
         let isNeeded = await loop.call(orElse: false) { loop in
             guard loop.core.raft.isLeader, loop.core.raft.configuration.voters.count > 1 else { return false }

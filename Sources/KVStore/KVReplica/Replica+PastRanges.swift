@@ -1,7 +1,6 @@
-// Transactions that read ranges at a past revision. History does not change, so this member reads it, from memory or
-// disk, before the transaction is proposed; the transaction itself, applied by every replica in the same way, only
-// refuses compacted and future revisions. History that only this member lacks (it was sent a snapshot) is refused
-// before anything is proposed.
+// Transactions that read at a past revision. History is immutable, so this member reads it, from memory or disk, before
+// it proposes the transaction. The replicated transaction only checks that the revision is neither compacted nor in the
+// future. If this member alone lacks the history, it refuses before proposing.
 import KVCore
 import Raft
 

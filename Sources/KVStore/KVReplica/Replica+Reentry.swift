@@ -42,7 +42,8 @@ extension Replica {
         }
     }
 
-    /// Names the lost majority and the operator's remedy; also logged on this member, which has the data.
+    /// Builds the error for a lost majority, with the command that recovers from it. Also logs it here, on a member
+    /// that has data.
     private func missingMajority(_ lost: Member) -> String {
         let why = """
             \(configuration.name) has data, but no majority of the members has: \(lost.name) lost its disk. Start the \

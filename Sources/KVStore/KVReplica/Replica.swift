@@ -1,5 +1,5 @@
-// The interface of one master's replicated store: propose, read, watch, and follow the leadership. Safe from any
-// thread. Inside, one loop owns all state and drains a mailbox; nothing here decides anything about consensus.
+// The public interface of the replicated store: propose, read, watch, and observe leadership. It is thread-safe: calls
+// are posted to a mailbox that one event loop drains. The consensus logic is in `ReplicaCore`.
 import KVCore
 import Logging
 import NIOCore

@@ -4,8 +4,8 @@ import KVCore
 import Raft
 
 extension ReplicaConfiguration {
-    /// Shorter time-outs count as this one: members that restart keep promises of this length, which they may have given
-    /// with other settings (`PromiseMark`). A killed leader is noticed earlier anyway, by its connections.
+    /// The minimum election timeout. A restarted member honours lease-read promises of this length, whatever its
+    /// settings were before (`PromiseMark`). A killed leader is detected sooner anyway, by its closed connections.
     package static let electionMillisecondsMin = 150
     package static let electionMillisecondsMax = 50_000
     /// A follower misses at least this many heartbeats before it campaigns.

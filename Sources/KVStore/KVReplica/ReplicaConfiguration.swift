@@ -1,5 +1,5 @@
-// The configuration of a replica at start: its identity, the other members, its data directory, the connections to
-// them. Read from flags and files by the executable only; validated here; nothing below looks at the environment.
+// A replica's startup configuration: its identity, the other members, the data directory and peer TLS. The executable
+// fills it from flags and files, and this file validates it. No lower layer reads the environment.
 import Glibc
 import KVCore
 import Logging
@@ -87,7 +87,7 @@ package struct ReplicaConfiguration: Sendable {
     package var applyKeysMax = ReplicaLimits().applyKeysMax
     /// Entries, changes and notices of one output.
     package var applyWorkMax = ReplicaLimits().applyWorkMax
-    /// The version of entries that this member has a use for: the cluster gets it once all members understand it.
+    /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
     /// After this time a round of the loop ends, and long work goes on in the next one.
     package var roundMilliseconds: Int64 = 20
@@ -131,7 +131,7 @@ package struct ReplicaConfiguration: Sendable {
         limits.windowRevisionsMax = max(1, windowRevisionsMax)
         limits.applyKeysMax = max(0, applyKeysMax)
         limits.applyWorkMax = max(1, applyWorkMax)
-        // A witness has no use for any version, and holds none up.
+        // A witness decodes no commands, so it never blocks a version upgrade.
         limits.versionWanted = raft.isWitness ? EntryFormat.newest : versionWanted
         return limits
     }

@@ -1,6 +1,5 @@
-// Figures for monitoring beside the replica's status: the duration of disk syncs, and the traffic between members. The
-// disk's threads and the connections write them, metrics read them. A lock guards additions that follow a call to the
-// disk or the clock; counts of bytes are plain atomics.
+// Counters for a replica's metrics: the duration of disk syncs and the traffic between members. Disk threads and
+// connections write them, and scrapes read them. Histograms use a lock; byte counters are atomics.
 import Raft
 import Synchronization
 

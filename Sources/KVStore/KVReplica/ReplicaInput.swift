@@ -1,6 +1,6 @@
-// The replica's mailbox: callers on any thread take one lock, and wake the loop at most once per batch. Requests for
-// work are limited by `pendingProposalsMax` and refused at once above it. Inputs that end work (a cancelled watch, the
-// stop) are always accepted: there are no more of them than of earlier requests.
+// The mailbox of the replica's event loop. Callers on any thread take one lock, and wake the loop at most once per
+// batch. New requests are refused above `pendingProposalsMax`. Inputs that end work, such as cancelling a watch, are
+// always accepted: earlier requests bound their number.
 import KVCore
 import Raft
 import Synchronization

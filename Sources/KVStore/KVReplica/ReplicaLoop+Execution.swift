@@ -1,4 +1,4 @@
-// Runs the core's long executions on a thread of their own: they take seconds, and the loop must go on to answer.
+// Runs expensive commands on a separate thread. They can take seconds, and the event loop must keep responding.
 import KVCore
 import NIOCore
 import System

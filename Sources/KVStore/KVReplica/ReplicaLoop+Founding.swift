@@ -1,5 +1,5 @@
-// The start of a member with an empty disk, and the answers of a member with data to such a one (`Newcomer`,
-// `docs/decisions/0019`).
+// The event loop's part in bootstrapping: it starts a member with an empty disk, and answers such members. See
+// `Newcomer` and decision 0019 in `docs/decisions`.
 import KVCore
 import Logging
 import NIOPosix

@@ -1,4 +1,4 @@
-// Takes the core's output so that neither readers nor the loop pay for a copy of the state.
+// Takes the core's output and publishes the new state to readers, while avoiding copy-on-write copies of the tree.
 import KVCore
 import Raft
 import Synchronization

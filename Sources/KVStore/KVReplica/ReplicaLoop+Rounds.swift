@@ -1,6 +1,6 @@
-// Limits how long the loop works before it serves other events. Long work (many watches that need history, entries that
-// gathered behind a long command) is done in rounds, in order of arrival; between two rounds the loop handles messages
-// of other members, the clock and the disk.
+// Keeps long work from blocking the event loop. Such work (many watches that need history, or entries that queued
+// behind an expensive command) is split into time-limited rounds, in order of arrival. Between rounds the loop handles
+// peer messages, timers and disk events.
 import KVCore
 import NIOCore
 import System

@@ -9,8 +9,8 @@ extension ReplicaLoop {
     @inline(never)
     func look<Value>(_ read: (inout ReplicaCore) -> Value) -> Value { read(&core) }
 
-    /// Changes numbers in place; names and members only when they differ. The core is `inout` for the reason that
-    /// `look` has.
+    /// Updates the published numbers in place, and names and members only if they changed. `core` is `inout` to avoid a
+    /// copy, as in `look`.
     func publishStatus(_ core: inout ReplicaCore) {
         let numbers = core.numbers
         if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }

@@ -1,6 +1,5 @@
-// The layout of bbolt's database file, which etcd uses for its data and its snapshots: pages with a header; two meta
-// pages; B+ trees of leaf and branch pages, one a bucket, under a root bucket of their names. Numbers are
-// little-endian.
+// The file format of bbolt, which etcd uses for its data and snapshots. A file consists of pages: two meta pages, then
+// one B+ tree per bucket, and a root bucket that lists the others. Numbers are little-endian.
 
 import KVReplica
 

@@ -1,6 +1,6 @@
-// Writes a bbolt file from front to back: keys come in order, full pages go out as they fill, and only one entry per
-// page is remembered. The first two pages contain the root and the length of the file, which are known only at the end:
-// so a first pass counts everything without making any bytes, and a second pass writes.
+// Writes a bbolt file sequentially, from keys in sorted order. Pages are emitted as they fill, and only one entry per
+// page stays in memory. The two meta pages come first but need the file's root and length, so a first pass only counts
+// and a second pass writes.
 
 /// The root page of a file, and its number of pages.
 package struct BoltPlan: Hashable, Sendable {

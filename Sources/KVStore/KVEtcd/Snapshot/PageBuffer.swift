@@ -1,5 +1,5 @@
-// Memory for building pages and records. Millions of records go through it, so each write is checked as a whole and not
-// byte by byte.
+// Reusable buffers for building bbolt pages and records. Millions of records pass through them, so bounds are checked
+// per write, not per byte.
 
 /// Bytes to append to, in memory that is reused for the next page.
 final class PageBuffer {

@@ -1,6 +1,5 @@
-// Reads a snapshot file, tern's or etcd's, into the data with which a new cluster begins: the keys as they were at one
-// revision, and the leases. The digest behind the file is checked unless the caller waives that. Any file gives a store
-// or an error.
+// Reads a snapshot file of Tern or etcd into the initial data of a new cluster: the keys at one revision, and the
+// leases. The trailing SHA-256 is verified unless the caller opts out. Malformed input causes an error, never a crash.
 import Crypto
 import Glibc
 import KVCore

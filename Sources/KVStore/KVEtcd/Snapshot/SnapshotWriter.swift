@@ -1,4 +1,4 @@
-// Writes a store as a database file of etcd's, from which `etcdctl snapshot restore` and `tern snapshot restore` make a
+// Exports the store as an etcd snapshot file, from which `etcdctl snapshot restore` and `tern snapshot restore` make a
 // data directory. It contains the keys as of the oldest kept revision, and every change since. Revisions that are only
 // on disk are read up to three times, a few at a time: to find the earlier values of their keys, to compute the size of
 // the file, and to write them.
