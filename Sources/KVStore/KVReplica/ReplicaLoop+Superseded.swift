@@ -1,4 +1,4 @@
-// The end of a member whose cluster was given up (`Superseded.swift`).
+// Shuts a member down after `tern member recover` has replaced its cluster. See `Superseded.swift`.
 import Logging
 import Raft
 

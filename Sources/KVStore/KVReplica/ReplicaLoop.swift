@@ -1,6 +1,6 @@
-// The shell around `ReplicaCore`: one event loop that takes inputs from the mailbox, the peers, the disk and the clock,
-// and carries out the core's output. It owns the core and every waiting closure; nothing else touches them. It decides
-// nothing about consensus.
+// The event loop that runs `ReplicaCore` and does its I/O. It takes inputs from the mailbox, the peers, the disk and
+// the clock, and carries out the core's output. Only this loop touches the core and the callbacks of waiting callers.
+// It makes no consensus decisions.
 import KVCore
 import KVDisk
 import Logging
@@ -58,7 +58,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private var isPumping = false
     /// The next round is scheduled, and goes on with the waiting work.
     var isPutOff = false
-    /// The disk still has the mark that this member has not caught up since it started empty.
+    /// The marker file still says that this member started empty and has not caught up.
     private var isNewborn: Bool
     /// This member has an empty disk, and does not know yet whether it had data before.
     private(set) var isOnProbation: Bool
@@ -201,8 +201,8 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Known to callers on other threads: the mailbox is closed.
     var isEndedOutside: Bool { mailbox.isClosed }
 
-    /// Wakes up for each tick only while a timeout depends on it; the core makes up for the ticks between. Messages do
-    /// not postpone it: the event loop also wakes at the time of a cancelled task.
+    /// Starts the timer. It fires for every tick only while a timeout depends on that; the core replays skipped ticks.
+    /// Messages do not postpone it, because the event loop would still wake up for the cancelled task.
     private func startTicking() {
         guard !isEnded else { return }
         let ticker = Ticker(

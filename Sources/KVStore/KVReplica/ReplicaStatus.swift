@@ -1,5 +1,5 @@
-// Values that callers of a replica get besides results: errors of proposals, and the numbers for metrics and
-// `tern status`. All are values, copied out under a lock; nothing inside the replica is decided by them.
+// The errors of proposals, and a replica's status for metrics and `tern status`. These are plain values, copied out
+// under a lock; the replica's own logic never reads them.
 import KVCore
 import Raft
 

@@ -1,5 +1,5 @@
-// Writes the applied state to `state.sqlite`: in batches behind memory, one at a time, on a thread of its own; every
-// few seconds a checkpoint syncs it, and only then may the log before it go.
+// Writes the applied state to `state.sqlite` in batches, on its own thread. Every few seconds a checkpoint syncs the
+// database; only then may earlier log entries be deleted.
 import Glibc
 import KVCore
 import KVDisk
@@ -10,7 +10,7 @@ import System
 
 /// The state's thread. Its own fields are confined to the event loop.
 final class StateWriter: @unchecked Sendable {
-    /// Within this time several writes of a key cost the disk one, and neighbours share a page.
+    /// Within one batch, several writes of a key become one disk write, and neighbouring keys share a page.
     static let batchMilliseconds: Int64 = 2000
     /// More revisions or bytes are written sooner, so that they are on disk before the window of recent changes drops
     /// them.

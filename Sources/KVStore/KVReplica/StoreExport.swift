@@ -1,5 +1,5 @@
-// The whole store at one moment, as a value that also reads history from disk: for snapshot files. Taken on the
-// replica's loop, used on any thread; it delays nothing.
+// A point-in-time export of the whole store, including its history on disk, from which snapshot files are written. It
+// is taken on the replica's event loop and can then be read on any thread without delaying the loop.
 import KVCore
 import KVDisk
 import Raft

@@ -1,7 +1,7 @@
-// The identity of a data directory, where it does not follow from the flags: a member that joined a running cluster got
-// its ID there, a restored one belongs to a new cluster that members of the old one cannot connect to, and a witness
-// stays one. A small file beside the data, written once. While the directory is being made the file has another name,
-// and no member starts from it: data without its identity would belong to the old cluster.
+// The file `identity`: the cluster ID and member ID of a data directory when they do not follow from the flags. That is
+// the case for a member that joined a running cluster, a restored member, and a witness. The file is written once. It
+// has a temporary name until the directory is complete, so that no member starts from restored data under the old
+// cluster's ID.
 import Glibc
 import Raft
 import System

@@ -1,6 +1,6 @@
-// Makes a new cluster from old data: from a snapshot file, or from the data of one member when the others are lost. The
-// new cluster has another ID, so that returning members of the old one cannot connect to it. It begins at a revision
-// that no client has seen, without history, so that every watcher reads everything again.
+// Creates a new cluster from old data: from a snapshot file, or from one surviving member. The new cluster has a
+// different ID, so members of the old one cannot connect to it. It starts without history, at a revision that no client
+// has seen, so every watcher must list again.
 import Glibc
 import KVCore
 import KVDisk

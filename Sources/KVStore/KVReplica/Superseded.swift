@@ -1,8 +1,7 @@
-// The end of a cluster whose majority was given up (`tern member recover`, record 0017). The recovered member keeps the
-// ID of its old cluster, and tells each peer that connects in that cluster's name that another cluster replaced it. A
-// member that hears this from the address of one of its members stops, and does not start again: if both clusters
-// served, clients would lose what they write to the wrong one. With TLS the sender has shown a certificate of the
-// members' authority for that address.
+// Prevents a split brain after `tern member recover` (decision 0017). The recovered member remembers its old cluster
+// ID, and tells every peer that connects with that ID that the cluster was replaced. A member that gets this notice
+// from the address of one of its peers stops and does not start again. With TLS, the sender has proved that address
+// with a certificate from the peer CA.
 import Glibc
 import KVCore
 import System

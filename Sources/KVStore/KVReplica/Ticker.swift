@@ -1,5 +1,5 @@
-// Calls back repeatedly on an event loop; each wait is asked for again. A replaced task may still run if the loop had
-// already chosen it, and must not start a second chain: so each task has a number.
+// A repeating timer on an event loop that asks for the next interval each time. A cancelled task may still run if the
+// loop had already picked it, so each task has a number and stale ones do nothing.
 import NIOCore
 
 /// Unchecked: only its event loop touches it.

@@ -1,5 +1,5 @@
-// A data directory whose member wanted to found a cluster and was refused, because the cluster exists: it holds files,
-// but no vote and no entry.
+// Cleans up a data directory whose member tried to bootstrap a cluster and was refused because the cluster already
+// exists. Such a directory has files, but no vote and no log entry.
 import Glibc
 import KVDisk
 import Raft
@@ -19,7 +19,7 @@ package enum UnusedStore {
         let isBlank = try ReplicaDisk(path: directory, initial: .empty).restored.isBlank
         guard isBlank else { return false }
         try remove("\(directory)/raft.log")
-        // The mark goes last: only it tells that the other files are worthless.
+        // The founding mark is removed last, because only it shows that the other files hold no data.
         for file in files.reversed() where file != FoundingMark.fileName { try remove("\(directory)/\(file)") }
         try remove("\(directory)/\(FoundingMark.fileName)")
         return true

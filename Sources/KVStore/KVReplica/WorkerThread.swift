@@ -1,5 +1,4 @@
-// A thread that runs jobs one after the other: blocking work (the disk) goes here, so that the loop never blocks. It
-// has no state of its own; the owner confines a job's data to it.
+// A thread that runs jobs in order. Blocking disk work runs here, so that the event loop never blocks.
 import Glibc
 import Synchronization
 import System
@@ -49,8 +48,8 @@ final class WorkerThread: Sendable {
         close(file)
     }
 
-    /// Applies to the present thread only, since 0 means that in Linux. Threads that it creates, such as those that run
-    /// tasks, start with 0 and not with less. A refusal by the system does no harm.
+    /// On Linux, ID 0 means the calling thread only. Threads that it creates start with niceness 0. If the call fails,
+    /// no harm is done.
     static func setNiceness(_ niceness: Int32) {
         let resetsOnFork: Int32 = 0x4000_0000
         var usual = sched_param()

@@ -1,6 +1,6 @@
-// One API server: takes a request through path, authentication, authorization and dispatch to its handler. Runs on the
-// event loops of the HTTP server; reads are answered there without a task, writes get one. Any number of masters do
-// this at the same time. It must never trap on what a client sent, and never let a request wait without a limit.
+// The API server: takes each request through path parsing, authentication, authorization and dispatch to its handler.
+// It runs on the HTTP server's event loops; reads are answered there directly, and each write gets a task. Every master
+// runs one, concurrently. Client input must never crash it, and no request may wait without a time limit.
 import API
 import Access
 import Admission
@@ -31,21 +31,22 @@ package struct APIServerConfiguration: Sendable {
     /// The size limit for all large answers that clients have not read yet. Each account may always have one such
     /// answer.
     package var answerBytesMax = 512 << 20
-    /// Whether FlowSchemas and PriorityLevelConfigurations decide which request is carried out next.
+    /// Whether API Priority and Fairness is enabled.
     package var isFair = true
     /// The seats of all priority levels together; nil: the sum of `readsInFlightMax` and `writesInFlightMax`.
     package var seatsMax: Int?
     /// nil: there is no audit log.
     package var audit: AuditSettings?
-    /// A write whose guard failed is planned again only within this time after its beginning.
+    /// A write that loses a conflict is retried only within this time after it began.
     package var replansWithin = Duration.seconds(2)
     /// The time limit for all webhooks of one write, as upstream's for a request.
     package var webhookTimeMax = Duration.seconds(34)
-    /// The executor that renews leases; nil: the one of all other writes.
+    /// A separate executor for Lease renewals; nil to use the same one as other writes.
     package var urgent: (any TaskExecutor)?
     /// Reaches kubelets for logs, exec, attach; nil: those answer 503.
     package var kubelet: KubeletAccess?
-    /// Where a master of this name serves, which answers for the logs of its components; nil: no master has the name.
+    /// Returns the endpoint of the master with this name, for the logs of its components; nil if there is no such
+    /// master.
     package var master: @Sendable (String) -> HTTPEndpoint? = { _ in nil }
     /// Finds webhooks behind Services; nil: the resolver for all calls of this master.
     package var services: (any ServiceResolver)?
@@ -77,7 +78,7 @@ package final class APIServer: HTTPService {
     let backends: BackendDialer
     let remote: RemoteAPIs
     package let shares: Shares
-    /// nil: accounts share the places for requests.
+    /// nil if API Priority and Fairness is disabled; only the per-account limits then apply.
     let flows: FlowControl?
     let audits: AuditLog?
     let secretUses = SecretUses()
@@ -148,13 +149,13 @@ package final class APIServer: HTTPService {
     /// Returns when the audit log has every event of the requests that have ended.
     package func finishAudit() async { await audits?.flush() }
 
-    /// `client` writes the conditions of APIServices while this master leads; nil: it no longer leads.
+    /// Sets the client that writes APIService conditions while this master leads; nil when it stops leading.
     package func lead(_ client: (any ObjectClient)?) { remote.lead(client) }
 
     /// Ends the watches of clients, which resume them from their last revision on another connection.
     package func dismissClients() { feed.dismissClients() }
 
-    /// `/readyz` fails and watches end from now on; requests under way are answered.
+    /// Starts a graceful shutdown: `/readyz` fails and watches end, but requests in flight are answered.
     package func drain() {
         draining.store(true, ordering: .releasing)
         flows?.end()
@@ -162,7 +163,8 @@ package final class APIServer: HTTPService {
         feed.stop()
     }
 
-    /// The client of this server's own loops: no HTTP, no authentication; admission and authorization see `user`.
+    /// A client for this master's controllers. It skips HTTP and authentication; admission and authorization see
+    /// `user`.
     package func client(as user: UserInfo = .loopback, fence: Term? = nil) -> InProcessClient {
         InProcessClient(objects: objects, feed: feed, user: user, fence: fence)
     }

@@ -1,5 +1,5 @@
-// Paths below `/dashboard` belong to the master as a whole and not to the API. This server authenticates the user and
-// checks the right to the path (a nonResourceURL of a role); the answer comes from the master's `MasterPages`.
+// The hook for the dashboard's paths under `/dashboard`. The API server authenticates the user and authorizes the path
+// as a non-resource URL; the master's implementation of `MasterPages` produces the response.
 import API
 import Access
 import KVCore
@@ -14,7 +14,7 @@ package protocol MasterPages: Sendable {
     func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer?
 }
 
-/// An authorized GET, with what a page may ask of the API server in its user's name.
+/// An authorized GET for a dashboard page, with the API operations that the page may use.
 package struct MasterPageRequest: Sendable {
     package static let root = "/dashboard"
     private static let kubeletTime = TimeAmount.seconds(3)
@@ -49,7 +49,7 @@ package struct MasterPageRequest: Sendable {
         )
     }
 
-    /// The writes of a pod that this master carried out.
+    /// The writes of a pod that this master handled.
     package func writes(ofPod uid: String) -> [JSON] { server.writes(ofPod: uid) }
 
     /// The kubelet's answer to a GET; nil, with the reason in the log, when it gives none.
@@ -96,7 +96,7 @@ extension APIServer {
         return true
     }
 
-    /// Without a leader the page shows what this master knows: it is needed most then.
+    /// Without a leader, returns this master's possibly stale state: that is when the dashboard is needed most.
     private func latestView() async -> KVView {
         do throws(StatusError) {
             if !objects.store.isLeaderless { return try await objects.store.read(.linearizable).view }

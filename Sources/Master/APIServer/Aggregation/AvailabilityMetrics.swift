@@ -1,4 +1,4 @@
-// Whether the servers of aggregated APIs answer, under upstream's names.
+// Availability metrics of aggregated API servers, with kube-apiserver's metric names.
 import NetHTTP
 
 struct AvailabilityMetrics: Sendable {

@@ -1,6 +1,6 @@
-// Follows the APIServices whose requests go to other servers. Asks each server for its resources and gives them to the
-// catalogue for discovery. The leading master also writes the condition `Available`. A server that does not answer
-// delays only its own requests.
+// Tracks the APIServices that point to aggregated API servers. It fetches each server's resources and adds them to
+// discovery. The leading master also writes the condition `Available`. An unresponsive server delays only its own
+// requests.
 import API
 import KVCore
 import KVReplica
@@ -91,7 +91,7 @@ final class RemoteAPIs: Sendable {
         }
     }
 
-    /// A request did not reach the server: the next round checks it.
+    /// Marks a server for a new check, because a request did not reach it.
     func doubt(_ api: RemoteAPI) { state.withLock { $0.known[api.name]?.dueAt = .now } }
 
     private func read(_ view: KVView) {

@@ -1,5 +1,5 @@
-// Checks whether the server of an APIService is available, and which resources it has: first by the objects of its
-// Service, then by a request. The reasons and messages are upstream's.
+// Probes the server of an APIService: first checks its Service and endpoints, then requests its discovery document.
+// Reasons and messages match kube-apiserver's.
 import API
 import KVCore
 import NIOCore

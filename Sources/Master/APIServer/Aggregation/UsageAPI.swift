@@ -1,6 +1,6 @@
-// `metrics.k8s.io/v1beta1`: the current CPU and memory usage of nodes and pods, for `kubectl top` and for autoscalers.
-// A master asks the kubelets at each request. An APIService for the same version, such as metrics-server's, takes
-// precedence.
+// Serves `metrics.k8s.io/v1beta1`, the current CPU and memory usage of nodes and pods, for `kubectl top` and
+// autoscalers. The master queries the kubelets on each request. An APIService for the same version, such as
+// metrics-server's, takes precedence.
 import API
 import Objects
 

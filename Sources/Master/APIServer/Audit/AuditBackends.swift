@@ -1,5 +1,5 @@
-// The backends of the audit log: the file, whose writes block a thread of its own, and the webhook. Each tells an entry
-// whether it has the event, and reports lost ones.
+// The two backends of the audit log: a file, written on its own thread, and a webhook. Each reports for every event
+// whether it was stored or lost.
 import API
 import Dispatch
 import Logging
@@ -8,7 +8,7 @@ import NIOPosix
 import NetHTTP
 import Synchronization
 
-/// Counts lost events. The first one of a row is logged, and the end of the row.
+/// Counts lost events. It logs only the start and the end of a run of losses.
 final class AuditReporter: Sendable {
     private let errors: MetricFamily
     private let failing = Mutex<Set<String>>([])
@@ -36,7 +36,7 @@ final class AuditReporter: Sendable {
 
 final class AuditFileBackend: Sendable {
     private let file: Mutex<AuditFile>
-    /// Requests wait for it, so it shares its thread with nobody.
+    /// The file has a dedicated thread, because requests wait for its writes.
     private let thread = DispatchQueue(label: "audit")
     private let delivery: AuditDelivery
     private let reporter: AuditReporter

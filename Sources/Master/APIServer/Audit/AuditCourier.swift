@@ -1,5 +1,5 @@
-// Carries events to one backend: obeys the `AuditQueue`, and keeps its timer. A backend is a closure that takes a batch
-// and says when it is done with it.
+// Delivers audit events to one backend in batches. `AuditQueue` decides when a batch is due; this type runs the timer
+// and calls the backend, a closure that takes a batch and signals completion.
 import API
 import Logging
 import NIOCore
@@ -7,7 +7,7 @@ import Synchronization
 
 /// One event on its way to one backend.
 struct AuditEntry: Sendable {
-    /// nil: only a mark, for a request that waits for its turn.
+    /// nil for a placeholder that only holds a waiting request's position in the queue.
     let record: AuditRecord?
     /// Called once: whether the backend has the event.
     let done: (@Sendable (Bool) -> Void)?
@@ -82,8 +82,8 @@ final class AuditCourier: Sendable {
         advance()
     }
 
-    /// Calls `then` once: when the backend has every event that was added before, or the time for that is over. From
-    /// now on batches leave at once.
+    /// Calls `then` once the backend has every earlier event, or the time limit has passed. Later batches are sent
+    /// without delay.
     func flush(_ then: @escaping @Sendable () -> Void) {
         let once = AuditAnswers(1) { _ in then() }
         let isIdle = state.withLock { state -> Bool in
@@ -97,7 +97,7 @@ final class AuditCourier: Sendable {
     }
 }
 
-/// Calls `then` once, when `count` answers are there: whether all of them are good.
+/// Collects `count` results, then calls `then` once with whether all succeeded.
 final class AuditAnswers: Sendable {
     private struct State {
         var missing: Int

@@ -1,5 +1,5 @@
-// The audit log: decides by the policy which requests leave events, and gives the events to the backends. In the
-// blocking modes a request waits until its events are stored, so that none is lost and none fills the memory.
+// The audit log: applies the audit policy to each request and passes the events to the backends. In the blocking modes
+// a request waits until its events are stored, so that events are neither lost nor pile up in memory.
 import API
 import Logging
 import NIOCore
@@ -42,8 +42,8 @@ final class AuditLog: Sendable {
         levels = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
     }
 
-    /// Begins the audit trail of a request. `done` gets it as soon as the request may go on: nil if the policy does not
-    /// record it, or the refusal of a request that cannot be recorded. It is called on any thread.
+    /// Opens the audit trail of a request. `done` is called, on any thread, as soon as the request may proceed. It gets
+    /// the trail, nil if the policy does not record the request, or an error if the request cannot be recorded.
     func open(
         _ request: HTTPRequest, _ subject: AuditSubject, auditID: String, receivedAt: Double,
         _ done: @escaping @Sendable (AuditTrail?, StatusError?) -> Void

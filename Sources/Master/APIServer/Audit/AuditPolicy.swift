@@ -1,6 +1,5 @@
-// Decides which requests are recorded, and in how much detail, by the file that kube-apiserver reads as
-// `--audit-policy-file` (`audit.k8s.io/v1`, kind Policy). Pure. The first rule that matches decides; requests that
-// match none are not recorded.
+// The audit policy (`--audit-policy-file`, `audit.k8s.io/v1`): decides which requests are recorded, and at which level.
+// The first matching rule decides; requests that match no rule are not recorded. No I/O.
 import API
 import Kinds
 import Objects

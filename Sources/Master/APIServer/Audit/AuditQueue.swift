@@ -1,12 +1,12 @@
-// The events that wait for one backend, as a value: which batch leaves, and when. The backend's `AuditCourier` asks it
-// after each change. Time is an argument, in seconds of any clock that never goes back.
+// The queue of audit events for one backend. It decides which batch is sent and when; `AuditCourier` asks it after each
+// change. No I/O: the time is an argument, in seconds of a monotonic clock.
 import Kinds
 import NIOCore
 
 package struct AuditQueue<Entry: Sendable>: Sendable {
     package enum Step: Sendable {
         case deliver([Entry])
-        /// To be asked again after so many seconds.
+        /// Ask again after this many seconds.
         case wait(seconds: Double)
         case rest
     }
@@ -30,7 +30,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     /// Batches leave at once, whatever their size.
     private var isEnding = false
 
-    /// `deliveriesMax`: batches that may be under way at a time.
+    /// `deliveriesMax` is the number of batches that may be in flight at once.
     package init(_ delivery: AuditDelivery, deliveriesMax: Int) {
         self.delivery = delivery
         self.deliveriesMax = deliveriesMax
@@ -73,7 +73,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         guard let throttle = delivery.throttle else { return nil }
         tokens = min(Double(throttle.burst), tokens + (now - tokensAt) * throttle.batchesPerSecond)
         tokensAt = now
-        // A little less than one, since times are rounded.
+        // Slightly less than one, to allow for rounding.
         guard tokens >= 0.999 else { return now + (1 - tokens) / throttle.batchesPerSecond }
         tokens -= 1
         return nil

@@ -86,7 +86,7 @@ package struct AuditWebhookSettings: Sendable {
     package var target: String
     package var tls: ClientTLS?
     package var bearerToken: (@Sendable () -> String?)?
-    /// The pause after the first failed attempt; each later one is half as long again.
+    /// The pause after the first failed attempt; each later pause is 1.5 times the previous one.
     package var backoffSeconds = 10.0
     package var delivery = AuditDelivery.webhook
 

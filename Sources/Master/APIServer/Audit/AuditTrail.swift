@@ -1,6 +1,5 @@
-// The audit events of one request. The trail begins when the user is known, follows the answer, and ends exactly once:
-// with the answer, or when the client disconnects. Annotations come from authentication, authorization and built-in
-// admission.
+// The audit events of one request. The trail starts once the user is known, and ends exactly once: with the response,
+// or when the client disconnects. Authentication, authorization and admission add annotations to it.
 import API
 import NIOCore
 import NetHTTP
@@ -21,7 +20,7 @@ final class AuditTrail: Sendable {
         var isOver = false
     }
 
-    /// Requests whose answers go on: the beginning of the answer has an event of its own.
+    /// Long-running requests. The start of their response gets an event of its own.
     private static let streams: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
 
     private let decision: AuditDecision
@@ -55,7 +54,7 @@ final class AuditTrail: Sendable {
         }
     }
 
-    /// The whole answer is made; `send` sends it, as soon as the log allows it.
+    /// Records the complete response, and calls `send` as soon as the audit mode allows.
     func answered(
         _ request: AuditedRequest, _ code: Int, _ contentType: String, _ body: ByteBuffer,
         send: @escaping @Sendable () -> Void

@@ -1,6 +1,6 @@
-// Sends audit events to a server, many in one request, as an EventList of `audit.k8s.io/v1`. An attempt that fails for
-// any reason is repeated; after `attemptsMax` the events are given up. It must never hold more than the batches that
-// its courier gives it.
+// The audit webhook backend: posts batches of events as an `audit.k8s.io/v1` EventList. Any failed attempt is retried,
+// and after `attemptsMax` attempts the events are dropped. It has no buffer of its own; `AuditCourier` limits the
+// batches in flight.
 import API
 import NIOCore
 import NetHTTP

@@ -1,4 +1,4 @@
-// The resources of aggregated API servers, for the masters' own loops.
+// Lists the resources of aggregated API servers for the master's controllers, such as the garbage collector.
 import API
 
 extension Catalogue {

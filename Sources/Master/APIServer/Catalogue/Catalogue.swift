@@ -1,6 +1,6 @@
-// The kinds that are served at one moment, built-in and custom, with their discovery and OpenAPI documents.
-// `LiveCatalogue` replaces the catalogue as a whole: a request keeps the one that it started with. Documents are built
-// at the first request for them.
+// The catalogue: an immutable snapshot of all served kinds, built-in and custom, with their discovery and OpenAPI
+// documents. `LiveCatalogue` replaces it as a whole, and a request keeps the one that it started with. Documents are
+// built on first use.
 import API
 import Synchronization
 

@@ -1,6 +1,6 @@
-// `ObjectClient` of the master's own loops: the API server without HTTP. Admission and authorization-like checks
-// see the user it was made for; every proposal carries the fence of the leader's term, so that a loop that lost
-// leadership changes nothing any more.
+// The `ObjectClient` of the master's own controllers and scheduler: it calls the API server's logic directly, without
+// HTTP. Admission sees the user that the client was created for. Every write carries the leader's Raft term (the
+// fence), so a controller that has lost leadership can change nothing.
 import API
 import Access
 import KVCore
@@ -16,7 +16,7 @@ package struct InProcessClient: ObjectClient {
     package var user: UserInfo
     /// Proposals do nothing unless this is the leader's term when they are appended; nil: no fence.
     package var fence: Term?
-    /// How the master's own loops are named as owners of fields.
+    /// The field manager name of the master's controllers.
     static let fieldManager = "kube-controller-manager"
     private static let partBytesMax = 1 << 20
 
@@ -99,7 +99,7 @@ package struct InProcessClient: ObjectClient {
         let read = try await objects.store.read(try query.freshness())
         var scan = ListScan(read.view, schema, schema.isNamespaced ? namespace : nil, query.filter)
         scan.limit = query.effectiveLimit
-        // A client that takes parts gets small ones: their trees take several times as much memory as the text.
+        // Paginated lists use small pages, because parsed objects take several times the memory of their JSON.
         if scan.limit > 0 { scan.bytesMax = Self.partBytesMax }
         scan.after = query.continueToken?.after ?? []
         let found = try scan.run()
@@ -165,7 +165,7 @@ package struct InProcessClient: ObjectClient {
         let kind = call.resource.kind
         let decoded = try decoder.check(decoder.sortingFreeForm(object, kind), as: kind)
         call.attributes.name = ""
-        // Reviews are answered, not kept.
+        // Reviews are evaluated but not stored.
         if !call.resource.verbs.contains("get") { return try await objects.postVirtual(call, decoded.object).object }
         return try await objects.create(call, decoded.object).object
     }

@@ -1,5 +1,6 @@
-// Writes into upstream's label of a Secret the day on which its service-account token was last used. Requests do not
-// wait for the write, and each Secret has at most one write at a time.
+// Records the day on which a service-account token Secret was last used, in the label
+// `kubernetes.io/legacy-token-last-used`. Requests do not wait for the write, and each Secret has at most one write in
+// flight.
 import API
 import Access
 import Logging

@@ -1,5 +1,6 @@
-// One question to a conversion webhook, and the checks of its answer, with upstream's messages. A webhook may change
-// labels, annotations and everything outside the metadata; the server keeps the rest of the metadata as it was. Pure.
+// Builds a ConversionReview request for a conversion webhook and validates the response, with kube-apiserver's error
+// messages. A webhook may change labels, annotations and everything outside the metadata; the rest of the metadata is
+// restored. No I/O.
 import API
 import Kinds
 

@@ -1,5 +1,5 @@
-// A cache of converted objects by key, revision and version, in two generations. When the younger one is full, it
-// replaces the older one, whose objects were not read since. Not thread-safe; no I/O.
+// A cache of webhook-converted objects by key, revision and version. It has two generations: when the new one is full,
+// it replaces the old one, which drops the objects that were not read in the meantime. Not thread-safe; no I/O.
 import KVCore
 import Objects
 
@@ -21,7 +21,8 @@ struct ConvertedObjects {
     private var old: [Name: Entry] = [:]
     private var youngBytes = 0
 
-    /// `edition`: the state of the definition. Objects that were converted under another one are not returned.
+    /// `edition` identifies the CRD's current state. Objects that were converted under another edition are not
+    /// returned.
     mutating func find(_ name: Name, _ revision: Revision, edition: String) -> StoredObject? {
         if let found = young[name] { return Self.current(found, revision, edition) }
         guard let found = old.removeValue(forKey: name), let object = Self.current(found, revision, edition) else {

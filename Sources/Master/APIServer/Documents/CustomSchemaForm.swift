@@ -1,5 +1,6 @@
-// The schema of a custom resource in the OpenAPI documents: as its author wrote it, with the members that every
-// resource has. OpenAPI v2 has no alternatives, and its clients read a schema without a type as "anything". Pure.
+// Turns a CRD's schema into its OpenAPI definition, adding the fields that every resource has (`apiVersion`, `kind`,
+// `metadata`). For OpenAPI v2 it removes constructs that v2 lacks; v2 clients treat a schema without a type as
+// "anything". No I/O.
 import API
 
 struct CustomSchemaForm {

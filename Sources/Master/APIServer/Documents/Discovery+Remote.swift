@@ -1,5 +1,5 @@
-// The groups of aggregated API servers in the discovery documents: their place among the groups, and their resources,
-// which those servers list in the legacy form.
+// Adds the groups of aggregated API servers to the discovery documents: sorts them among the built-in groups, and
+// converts their legacy resource lists.
 import API
 import Objects
 import Access

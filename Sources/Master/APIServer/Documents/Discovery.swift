@@ -1,6 +1,6 @@
-// The served kinds in three forms: aggregated discovery (one document for each root), legacy group and resource lists,
-// and `/`. Made once for each catalogue; every answer is a finished buffer. Discovery and routing read the same table,
-// so that they always agree.
+// API discovery in its three forms: aggregated discovery (`/api`, `/apis`), the legacy group and resource lists, and
+// the path list at `/`. The responses are encoded once per catalogue of served kinds. Routing reads the same table, so
+// the two always agree.
 import API
 import Crypto
 import NIOCore

@@ -1,5 +1,5 @@
-// The texts of `kubectl explain` for the members that every object has. Other fields of built-in kinds have no text;
-// those of custom resources have the texts of their authors. Pure.
+// The field descriptions that `kubectl explain` shows for fields common to all objects. Other fields of built-in kinds
+// have no description; custom resources have those of their CRD.
 import API
 
 enum FieldTexts {

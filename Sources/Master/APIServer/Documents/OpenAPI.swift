@@ -1,6 +1,6 @@
-// OpenAPI v3 documents, one for each group and version, made from the schema table at the first request. kubectl reads
-// from them the fields of kinds (explain), the merging of lists (apply), and support for field validation and dry run.
-// Built-in kinds have no descriptions, since the table has none.
+// The OpenAPI v3 documents, one per group and version, built from the schema table on first use. kubectl reads them for
+// `explain`, for list merge strategies, and to detect field validation and dry run. Built-in kinds have no field
+// descriptions.
 import API
 import NIOCore
 import Objects

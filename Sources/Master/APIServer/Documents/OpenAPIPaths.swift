@@ -1,5 +1,5 @@
-// The operations of a resource as OpenAPI v3 paths, as far as clients need them: the kind of an operation and its query
-// parameters. Pure.
+// Generates the OpenAPI v3 paths of a resource, with only what clients use: each operation's kind and query parameters.
+// No I/O.
 import API
 
 enum OpenAPIPaths {
@@ -65,7 +65,7 @@ enum OpenAPIPaths {
             "x-kubernetes-action": .string(action == "create" ? "post" : action == "update" ? "put" : action),
             "x-kubernetes-group-version-kind": OpenAPISchemas.tree(kind)
         ]
-        // Clients read an empty list and write none: the document would differ from their copy.
+        // Omits an empty list: clients drop it when they re-encode the document, so their copy would differ.
         if !parameters.isEmpty { tree["parameters"] = .array(parameters) }
         if action == "create" || action == "update" {
             tree["requestBody"] = ["content": ["*/*": ["schema": OpenAPISchemas.reference(shown)]]]

@@ -1,6 +1,5 @@
-// The part of the OpenAPI v2 document that depends neither on custom resources nor on other servers. Making it takes a
-// hundred times as long as adding the definitions of a few custom resources, so each new catalogue takes it over from
-// the previous one.
+// Caches the part of the OpenAPI v2 document that covers the built-in kinds. Building it takes a hundred times as long
+// as adding a few CRDs, so it is reused when the served kinds change.
 import API
 import Objects
 import Synchronization

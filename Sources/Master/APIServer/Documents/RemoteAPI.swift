@@ -1,5 +1,5 @@
-// An APIService in the form that routing needs: one version of a group, and the server behind a Service that answers
-// it. Pure except for the TLS settings, which are kept while their part of the spec stays the same.
+// An APIService, parsed for routing: one group version and the Service that serves it. No I/O. Its TLS settings are
+// reused as long as their part of the spec is unchanged.
 import API
 import KVCore
 import NetPKI

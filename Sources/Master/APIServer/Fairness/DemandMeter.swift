@@ -1,5 +1,5 @@
-// Measures a number over time: highest value, average and deviation. Used for the seats that the requests of a priority
-// level need. Pure.
+// Tracks the maximum, average and standard deviation of a value over time. API Priority and Fairness uses it to measure
+// each priority level's demand for seats. No I/O.
 
 struct DemandMeter: Sendable {
     package private(set) var value = 0

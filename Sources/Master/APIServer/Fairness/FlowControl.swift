@@ -1,6 +1,6 @@
-// Priority and fairness: the stored FlowSchemas and PriorityLevelConfigurations decide which request gets a seat next.
-// A master has one object of this class for all requests. When the stored objects change, the plan is replaced as a
-// whole; levels that remain keep their requests.
+// API Priority and Fairness: FlowSchemas and PriorityLevelConfigurations decide which request gets the next seat
+// (concurrency slot). Each master has one `FlowControl`. When the objects change, it replaces its `FlowPlan` as a
+// whole; levels that still exist keep their requests.
 import API
 import Kinds
 import NIOCore

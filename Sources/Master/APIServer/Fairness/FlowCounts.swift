@@ -1,5 +1,5 @@
-// Counts the requests of one FlowSchema in one priority level. The registry of metrics would cost more than a small
-// request does, so it only reads these counts when metrics are requested.
+// Request counters for one FlowSchema and priority level. Updating the metrics registry would cost more than a small
+// request, so the registry reads these counters only when it is scraped.
 import Synchronization
 
 final class FlowCounts: Sendable {

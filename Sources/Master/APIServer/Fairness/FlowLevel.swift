@@ -1,11 +1,12 @@
-// One priority level: its queues under a lock, and the callbacks of waiting requests. A request that finds a free seat
-// needs one lock and no timer. Callbacks run on the event loops of their requests, never under the lock.
+// One priority level of API Priority and Fairness: its queues, protected by a lock, and the callbacks of waiting
+// requests. A request that finds a free seat takes the lock once and needs no timer. Callbacks run on their request's
+// event loop, never under the lock.
 import API
 import NIOCore
 import Objects
 import Synchronization
 
-/// The seats of one request. They are returned once, however often that is called.
+/// The seats of one request. Releasing them more than once has no effect.
 final class FlowSeat: Sendable {
     private let route: FlowRoute
     private let holding: SeatQueues.Holding

@@ -1,5 +1,5 @@
-// The metrics of priority and fairness, under upstream's names. They are read from the levels when metrics are
-// requested.
+// The `apiserver_flowcontrol_*` metrics of API Priority and Fairness. They are read from the priority levels at each
+// scrape.
 import NetHTTP
 
 struct FlowMetrics: Sendable {

@@ -1,5 +1,5 @@
-// The FlowSchemas at one moment, with their levels. A value that is replaced as a whole. It remembers which schemas can
-// match a user: most requests come from few users, and checking every schema would cost more than a small request.
+// An immutable snapshot of the FlowSchemas and their priority levels. It caches which schemas can match each user: most
+// requests come from a few users, and checking every schema would cost more than a small request.
 import API
 import Objects
 import Synchronization

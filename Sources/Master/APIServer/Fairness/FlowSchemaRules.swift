@@ -1,5 +1,5 @@
-// The rules of a FlowSchema, compiled once from the stored object. Pure. Every request is matched here, so matching
-// compares texts and creates none.
+// The matching rules of a FlowSchema, compiled once from the stored object. Every request is matched against them, so
+// matching allocates no strings. No I/O.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// The number of seats of each priority level: its part of the master's seats by its shares, and the seats that levels
-// lend to each other by demand. Pure.
+// Computes how many seats each priority level gets: its nominal share of the master's seats, adjusted by what levels
+// lend to each other according to demand. No I/O.
 import API
 import Objects
 

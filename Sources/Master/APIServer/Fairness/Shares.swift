@@ -1,18 +1,18 @@
-// Limits on the memory and work that clients can cause on this master, and the part that one account may use. An
-// account shares each limit fairly with all others (see `FairBudget`), and administrators are bound by the limit
-// alone. Which request is carried out next is decided elsewhere (`FlowControl`).
+// Per-account limits on the requests and memory that clients can occupy on this master. Each account gets a fair share
+// of each limit (see `FairBudget`); administrators may use a whole limit. `FlowControl` decides separately which
+// request runs next.
 import API
 import NetHTTP
 import Objects
 
 package struct Shares: Sendable {
-    /// Places of requests that read and that write, until their clients have taken the answers.
+    /// Slots for concurrent reads and writes. A request holds its slot until the client has read the response.
     let reads: FairBudget
     let writes: FairBudget
     let watchers: FairBudget
-    /// Bytes of large answers that clients have not taken yet.
+    /// Bytes of large responses that clients have not read yet.
     let answers: FairBudget
-    /// Requests whose refusal waits for ReadIndex, by the client's address.
+    /// Denied requests that wait for a ReadIndex to confirm the denial, by client address.
     package let doubtful: FairBudget
 
     /// Smaller answers are not counted.

@@ -1,5 +1,5 @@
-// `componentstatuses`: whether the store, the scheduler and the controllers work. They are not stored; a master answers
-// from what it sees. Scheduler and controllers run on the master that leads, and hold a Lease there.
+// Serves `componentstatuses`, the health of the store, the scheduler and the controllers. The objects are computed, not
+// stored. The scheduler and the controllers run on the leading master, and their Leases show that they are alive.
 import API
 import KVCore
 import NIOCore

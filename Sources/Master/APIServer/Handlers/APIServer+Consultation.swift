@@ -1,4 +1,4 @@
-// Authentication and authorization that need the answers of webhooks.
+// The asynchronous path of authentication and authorization, for decisions that need a webhook's response.
 import API
 import Access
 import NIOCore

@@ -1,4 +1,4 @@
-// Finds the handler of a request that may be carried out.
+// Routes an authorized request to its handler.
 import API
 import Access
 import NetHTTP
@@ -15,8 +15,8 @@ extension APIServer {
         dispatch(given, found)
     }
 
-    /// Another master may have just created a definition that is unknown here: the answer "not found" is sent only when
-    /// the leader has confirmed it.
+    /// Another master may just have created this CRD. So before answering "not found", catches up with the leader and
+    /// resolves the path again.
     private func resolveAgain(_ given: Exchange) {
         guard given.path.group.contains(".") else { return refuseUnknown(given) }
         read(given, .linearizable) { [self] outcome in

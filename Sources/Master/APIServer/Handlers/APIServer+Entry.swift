@@ -1,6 +1,6 @@
-// The entry of a request: authentication and authorization by the head alone, so that unknown clients cannot make the
-// server keep a body; then a seat by priority and fairness. A client gets a refusal only after ReadIndex has confirmed
-// it.
+// The first stage of every request. It authenticates and authorizes from the headers alone, so that unknown clients
+// cannot make the server buffer a body, and then waits for a Priority and Fairness seat. This master's state may be
+// stale, so a denial is sent only after a ReadIndex has confirmed it.
 import API
 import Access
 import KVCore
@@ -9,7 +9,7 @@ import NetHTTP
 import NetPKI
 import Objects
 
-/// The result of authentication and authorization, made from the head of a request before its body came.
+/// The result of authentication and authorization, computed before the request body is read.
 struct Admitted: HTTPAdmittedContext {
     var path: RequestPath
     var attributes: RequestAttributes
@@ -20,7 +20,7 @@ struct Admitted: HTTPAdmittedContext {
 }
 
 extension APIServer {
-    /// Requests for servers behind this one.
+    /// Whether the body is streamed, as it is for requests that are proxied to another server.
     package func streamsBody(of head: HTTPRequest) -> Bool {
         if remote.api(for: head.path) != nil { return true }
         return head.path.contains("/proxy") && path(of: head)?.subresource == "proxy"
@@ -90,7 +90,7 @@ extension APIServer {
         return flows.plan.route(for: verdict.attributes).headers
     }
 
-    /// The client's ID for its request, so that it finds the same request in every log; else a new one.
+    /// The request's audit ID: the one that the client sent, or a new one.
     static func auditID(_ request: HTTPRequest) -> String {
         guard let given = request.header("audit-id"), !given.isEmpty,
             given.utf8.allSatisfy({ (0x20..<0x7f).contains($0) })
@@ -121,8 +121,7 @@ extension APIServer {
 
 /// Authentication and authorization.
 extension APIServer {
-    /// Gives the verdict, once the leader has confirmed a refusal, and the request's trail for the audit log.
-    /// `attributes`: with any user.
+    /// Authenticates and authorizes a request, and opens its audit trail. The user in `attributes` is ignored.
     func judge(
         _ request: HTTPRequest, _ attributes: RequestAttributes, _ auditID: String, on eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Verdict, AuditTrail?) -> Void
@@ -154,7 +153,7 @@ extension APIServer {
     ) {
         let first = Verdict(attributes, credentials, policy.access, objects.reader())
         let asksWebhooks = policy.access.asksWebhooks
-        // Impersonation tries one right after the other: an answer that is missing may change who the user is.
+        // Impersonation checks several permissions in turn, so a pending webhook response may change who the user is.
         if first.refusal == nil, !asksWebhooks || credentials.impersonation.isEmpty { return done(first) }
         if asksWebhooks { return consult(attributes, credentials, request.remoteHost, on: eventLoop, done) }
         policy.access.refresh(credentials) { [self] in

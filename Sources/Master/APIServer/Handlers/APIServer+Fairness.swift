@@ -1,6 +1,6 @@
-// Gives a request a place of its account and a seat of its priority level before it is carried out. It keeps the place
-// until its client has read the answer, and the seat until the answer is made. A watch keeps its seat until its client
-// has the objects that existed at its beginning. Logs, exec and similar streams need neither.
+// Concurrency limits of requests. Before a request runs, it needs a slot ("place") in its account's share and a seat in
+// its priority level. It keeps the slot until the client has read the response, and the seat until the response is
+// built. A watch keeps its seat until the initial objects are sent. Logs, exec and similar streams need neither.
 import API
 import KVCore
 import NIOCore
@@ -57,7 +57,7 @@ extension APIServer {
         carryOut(exchange)
     }
 
-    /// Tasks and log lines of a write know the request's ID and audit trail.
+    /// Runs the request. Its ID and audit trail are passed on to the write's tasks and log lines.
     private func carryOut(_ given: Exchange) {
         if ["get", "list", "watch", "head"].contains(given.path.verb) { return dispatch(given) }
         var exchange = given

@@ -1,5 +1,5 @@
-// Paths without objects: discovery, versions, health, metrics, OpenAPI, OpenID. Unknown paths get upstream's 404 in
-// plain text.
+// Serves non-resource paths: discovery, version, health, metrics, OpenAPI and OpenID. Unknown paths get a plain-text
+// 404, as in kube-apiserver.
 import API
 import Access
 import NIOCore

@@ -1,5 +1,5 @@
-// `nodes/proxy`, `pods/proxy`, `services/proxy`: passes the request, with any method and content, to the server of the
-// object. Finds that server by upstream's rules, with upstream's refusals.
+// The subresources `nodes/proxy`, `pods/proxy` and `services/proxy`: forwards a request of any method to the object's
+// server. Target selection and errors follow kube-apiserver.
 import API
 import KVCore
 import NIOCore

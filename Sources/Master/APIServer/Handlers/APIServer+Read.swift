@@ -1,5 +1,5 @@
-// get and list: answers from memory, as current as requested, without a task. Stored bytes go to the socket without
-// parsing.
+// Handles get and list. Responses come from memory, as fresh as the client asks, without starting a task. Stored JSON
+// is sent without being parsed.
 import API
 import Access
 import KVCore
@@ -122,7 +122,7 @@ extension APIServer {
             }
             return
         }
-        // A token of an inconsistent continuation stays without a revision: the whole rest is shown as of now.
+        // The token of an inconsistent continuation has no revision, so the remaining pages show the current state.
         do throws(StatusError) {
             sendList(exchange, resource, try scan.run(), read.view.revision, warnings: warnings)
         } catch { exchange.fail(error) }

@@ -1,5 +1,5 @@
-// Requests for groups of aggregated API servers. This server authenticates and authorizes them, then passes them on in
-// the user's name.
+// Proxies requests for the groups of aggregated API servers. This server authenticates and authorizes a request, then
+// forwards it on the user's behalf.
 import API
 import Admission
 import KVCore

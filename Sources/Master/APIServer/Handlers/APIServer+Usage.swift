@@ -1,4 +1,4 @@
-// Answers `metrics.k8s.io`.
+// Handles requests for `metrics.k8s.io` by querying the kubelets.
 import API
 import KVCore
 import Logging

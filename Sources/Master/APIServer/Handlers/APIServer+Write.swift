@@ -1,5 +1,5 @@
-// create, update, patch, delete, deletecollection over HTTP: query and body to a write, its outcome to an answer. One
-// task a write.
+// The HTTP handlers of create, update, patch, delete and deletecollection. Each parses the query and body, runs the
+// write in its own task, and renders the result.
 import API
 import Access
 import KVCore
@@ -30,7 +30,7 @@ extension APIServer {
         }
     }
 
-    /// Runs a request's work in a task of its own; a refusal is its answer.
+    /// Runs a request's work in its own task. A thrown error becomes the response.
     @discardableResult
     func run(
         _ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void
@@ -160,7 +160,7 @@ extension APIServer {
                 200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: outcome.warnings)
         }
         do throws(StatusError) { answer(exchange, call, try await objects.shown(outcome, call)) } catch {
-            // The deletion is decided; only its object cannot be shown.
+            // The deletion stands; only rendering the deleted object failed.
             exchange.json(200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: [error.message])
         }
     }

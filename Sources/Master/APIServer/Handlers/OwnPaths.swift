@@ -1,5 +1,5 @@
-// Paths that another service of this process answers. The rules for non-resource URLs authorize them and the audit log
-// records them, like the API server's own paths.
+// Authorization and auditing for paths that another service in this process serves. They use the rules for non-resource
+// URLs, like the API server's own paths.
 import API
 import Access
 import NIOCore

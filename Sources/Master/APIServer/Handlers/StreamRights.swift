@@ -1,5 +1,6 @@
-// The right to open a stream into a pod. A WebSocket begins with GET, so the method alone would give everybody who may
-// read the right to run commands. All ways to a pod's processes need the verb `create`, whatever their protocol.
+// Authorizes streams into pods (exec, attach, port-forward). A WebSocket starts with a GET, so going by the HTTP method
+// alone would let every reader run commands. All such streams therefore need the verb `create`, whatever their
+// protocol.
 import API
 import Access
 import KVCore
@@ -15,7 +16,7 @@ extension APIServer {
         kubeletPath.split(separator: "/").first.map { reaching.contains(String($0)) } ?? false
     }
 
-    /// Refuses a stream when the user has only the right that the method stands for.
+    /// Refuses a stream unless the user also has the verb `create`.
     func checkMayCreate(_ exchange: Exchange) async throws(StatusError) {
         var attributes = exchange.attributes
         if attributes.verb == "create" { return }

@@ -1,6 +1,6 @@
-// `/healthz`, `/livez`, `/readyz` with `verbose`, `exclude` and a path for each check, with upstream's texts. Liveness
-// never depends on the other masters, since a restart does not help a master without a majority. A header tells
-// balancers whether this master hears a leader.
+// The health endpoints `/healthz`, `/livez` and `/readyz`, with `verbose`, `exclude` and a path per check, as in
+// kube-apiserver. Liveness never depends on other masters, because a restart cannot restore a majority. A response
+// header tells load balancers whether this master has a leader.
 import API
 import NIOCore
 import NetHTTP
@@ -14,8 +14,8 @@ struct HealthChecks: Sendable {
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     let results = HealthResults()
-    /// Balancers of earlier versions know no `LeaderHeader`, and close connections to a master that answers with
-    /// `retry-after`. So that comes only after this master has asked its clients to leave.
+    /// Older load balancers do not know `LeaderHeader`, and close their connections when they see `retry-after`. So
+    /// that header is sent only after this master has asked its clients to reconnect.
     private static let leaveAfter = Duration.seconds(3)
 
     static let live = ["ping", "log", "etcd"]
@@ -30,7 +30,8 @@ struct HealthChecks: Sendable {
             String.init)
         guard let root = segments.first, ["healthz", "livez", "readyz"].contains(root) else { return false }
         var names = root == "readyz" ? Self.ready : Self.live
-        // Unlike upstream's, a master stays ready without its plugin, as it answers all but what needs a new data key.
+        // Unlike kube-apiserver, a master stays ready without its KMS plugin: it can serve everything that needs no new
+        // data key.
         let plugins = root == "healthz" ? plugins() : nil
         if let plugins { names.insert(plugins.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
         let sick = plugins.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]

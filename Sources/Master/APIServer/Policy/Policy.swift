@@ -1,5 +1,5 @@
-// The whole policy of a master, built from one configuration: authentication, authorization, admission and the kinds.
-// The server and the executable construct only this type. It reads no files and keeps no state but caches.
+// Assembles a master's authentication, authorization, admission and kinds from one configuration. The server and the
+// executable construct only this type. It reads no files, and its only state is caches.
 import API
 import Access
 import Admission

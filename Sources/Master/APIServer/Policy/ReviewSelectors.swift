@@ -1,6 +1,6 @@
-// The selectors of an access review, which narrow the question to some objects: "may this kubelet list the pods of its
-// own node?". A requirement that cannot be read is left out, as in Kubernetes: the question is only broader without it.
-// Pure.
+// Parses the field and label selectors of an access review, which narrow it to some objects: "may this kubelet list the
+// pods of its own node?" As in Kubernetes, an unparsable requirement is dropped, which only makes the question broader.
+// No I/O.
 import API
 import Kinds
 import Objects

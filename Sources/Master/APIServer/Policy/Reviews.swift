@@ -1,5 +1,5 @@
-// Reviews: questions that are posted as objects and answered at once, never stored. They tell users about themselves,
-// their own and others' permissions, and the owner of a token.
+// The review resources (TokenReview, SubjectAccessReview, SelfSubjectReview and so on). A client posts one and gets the
+// result at once; nothing is stored.
 import API
 import Access
 import Admission
@@ -45,7 +45,7 @@ package struct Reviews: Sendable {
         await access.authenticator.prepare(token: token, now: now)
     }
 
-    /// A kubelet takes tokens for the pods on its node only.
+    /// A kubelet may request tokens only for the pods on its node.
     private func checkNode(
         _ attributes: RequestAttributes, _ object: JSON, _ reader: any ObjectReader, _ now: Double
     ) throws(StatusError) {

@@ -1,6 +1,5 @@
-// Passes requests to servers behind the API server: kubelets, pods, Services, aggregated APIs. Bodies flow in both
-// directions at the speed of the slower side, and upgraded connections are joined. It must never keep a whole body in
-// memory.
+// The reverse proxy to servers behind the API server: kubelets, pods, Services and aggregated APIs. Bodies are streamed
+// in both directions with backpressure, and upgraded connections are spliced. It must never buffer a whole body.
 import API
 import Logging
 import NIOCore
@@ -29,7 +28,7 @@ struct BackendDialer: Sendable {
     static let refusalBytesMax = 1 << 20
 
     let http: HTTPClient
-    /// Does not verify certificates, as upstream does not: masters do not know the names in certificates of pods.
+    /// As in kube-apiserver, pods' certificates are not verified: the master cannot know which names they have.
     private let podTLS: Result<ClientTLS, PKIError>
 
     init(group: any EventLoopGroup, logger: Logger) {

@@ -1,4 +1,4 @@
-// The masters' way to kubelets: certificates and ports.
+// The TLS identities and port checks that masters use to connect to kubelets.
 import API
 import NetHTTP
 import NetPKI
@@ -10,7 +10,7 @@ package struct KubeletAccess: Sendable {
     var defaultPort = 10250
     /// For kubelets of the first release: see `ClusterIdentity.formerKubeletClientCertificate`.
     package var formerTLS: ClientTLS?
-    /// Whether a server of the masters may be at a place, so that no kubelet can be there.
+    /// Whether an address and port may belong to a master's own server, and so cannot be a kubelet.
     package var isForeign: @Sendable (_ host: String, _ port: Int) -> Bool = { _, _ in false }
     package init(tls: ClientTLS) { self.tls = tls }
 

@@ -1,5 +1,5 @@
-// Finds Services for parts of the API server that are created before the object store: the store calls webhooks, and
-// webhooks are found through Services in that store.
+// A late-bound Service resolver that breaks an initialization cycle: the object store calls webhooks, and webhooks are
+// located through Services in that store.
 import API
 import Admission
 import KVCore

@@ -1,5 +1,5 @@
-// Finds the container and the kubelet for a log, exec or attach, with upstream's refusals. Pure: objects in, target
-// out.
+// Chooses the container and the kubelet for a log, exec or attach request, with kube-apiserver's error messages. No
+// I/O.
 import API
 import NetHTTP
 
@@ -43,8 +43,8 @@ extension KubeletAccess {
         return Status.failure("", why, code: 500)
     }
 
-    /// The kubelet of a node: its InternalIP (else any address) and the port that it reports. Nil also where the node
-    /// names a server of the masters: requests to kubelets have rights that their sender may not have there.
+    /// The endpoint of a node's kubelet: its InternalIP (or else any address) and its reported port. nil if that points
+    /// to a master's own server, because the request would arrive there with the master's privileges.
     func endpoint(of node: JSON) -> HTTPEndpoint? {
         let addresses = node["status", "addresses"]?.elements ?? []
         let best = ["InternalIP", "ExternalIP", "Hostname"].lazy.compactMap { type in

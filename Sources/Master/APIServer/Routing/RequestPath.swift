@@ -1,7 +1,6 @@
-// Parses a method and a path into group, version, namespace, resource, name, subresource and RBAC's verb. Pure. It only
-// reads the shape of the path; whether the resource exists is asked of the schema table later. Authorization and the
-// handlers use this one reading of a path, so that a request is never authorized as one thing and carried out as
-// another.
+// Parses an HTTP method and path into group, version, namespace, resource, name, subresource and RBAC verb. It does not
+// check that the resource exists. Authorization and the handlers share this one result, so that a request is never
+// authorized as one thing and executed as another. No I/O.
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
@@ -36,7 +35,7 @@ package struct RequestPath: Sendable, Hashable {
         return request
     }
 
-    /// Whether a segment is empty: there is nothing at such a path. Only what a proxy passes on may have any.
+    /// Whether the path has an empty segment. Only the proxied part of a path may have one.
     private func hasGap(_ segments: [String]) -> Bool {
         guard let first = segments.firstIndex(of: "") else { return false }
         let passed = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1

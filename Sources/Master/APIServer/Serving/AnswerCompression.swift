@@ -1,5 +1,5 @@
-// Compresses large answers for clients that ask for it, as kubectl and client-go do. Watches, logs and streams do not
-// come here. Never on an event loop: a long list takes a second.
+// Compresses large responses with gzip for clients that accept it, such as kubectl and client-go. Watches, logs and
+// streams are not compressed. It never runs on an event loop, because a long list takes a second.
 import NIOCore
 import NIOPosix
 import NetHTTP

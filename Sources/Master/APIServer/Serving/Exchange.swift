@@ -1,5 +1,5 @@
-// One request on its way to its answer: its user, its attributes, the form of its answer, and the one place that writes
-// heads. An exchange answers exactly once.
+// The context of one API request: its user, its attributes and the negotiated response format. All response headers are
+// written here. An exchange responds exactly once.
 import API
 import NIOCore
 import NIOHTTP1
@@ -25,11 +25,11 @@ struct Exchange: Sendable {
     var audit: AuditTrail?
     /// nil: the request needs no seat.
     var seat: FlowSeat?
-    /// When a write was proposed and committed; nil: the request reads.
+    /// The times at which a write was proposed and committed; nil for a read.
     var times: WriteTimes?
     /// How priority and fairness classified the request.
     var flowHeaders: [(String, String)] = []
-    /// The answer is a refusal, and certainly nothing was done.
+    /// The response is an error, and the request certainly had no effect.
     var isUnexecuted = false
 
     var schema: SchemaTable { catalogue.schema }
@@ -40,7 +40,7 @@ struct Exchange: Sendable {
 
     func query(_ name: String) -> String? { request.query(name) }
 
-    /// The head that every answer has.
+    /// The headers of every response.
     func headers(_ contentType: String, warnings: [String] = [], more: [(String, String)] = []) -> [(String, String)] {
         var headers = [("content-type", contentType), ("audit-id", auditID)]
         if !more.contains(where: { $0.0 == "cache-control" }) { headers.append(("cache-control", "no-cache, private")) }
@@ -86,7 +86,7 @@ struct Exchange: Sendable {
         if let audit { audit.answered(audited, status, contentType, body, send: send) } else { send() }
     }
 
-    /// Answers with a head alone.
+    /// Responds without a body.
     func empty(_ status: Int) {
         observer.answered(self, status: status, bytes: 0)
         let head = [("audit-id", auditID), ("cache-control", "no-cache, private")] + flowHeaders
@@ -132,12 +132,12 @@ struct Exchange: Sendable {
     }
 }
 
-/// Warnings are headers: clients refuse an answer whose head is too long.
+/// Limits the size of warnings: they are sent as headers, and clients reject oversized headers.
 enum WarningTexts {
     static let totalMax = 4096
     static let itemMax = 256
 
-    /// Each once; when all together are too long each is cut, and those beyond the total are left out.
+    /// Removes duplicates. If the total is too long, truncates each warning and drops those beyond the limit.
     static func shortened(_ texts: [String]) -> [String] {
         if texts.isEmpty { return [] }
         var seen: Set<String> = []

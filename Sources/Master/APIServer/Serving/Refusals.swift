@@ -1,4 +1,5 @@
-// Refusals of the request itself: forbidden, not acceptable. Upstream's words.
+// Error responses about the request itself, such as 403 Forbidden and 406 Not Acceptable, with kube-apiserver's
+// messages.
 import API
 import Access
 import Kinds

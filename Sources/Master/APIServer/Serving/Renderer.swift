@@ -1,6 +1,6 @@
-// Objects, lists and events to answer bytes in the form a client asked for. JSON of whole objects is gathered from
-// stored bytes and protobuf is transcoded from them; Table, YAML and converted versions go through trees. Pure but for
-// the present time that Table's ages need.
+// Encodes objects, lists and watch events in the format that the client asked for. JSON is copied from the stored
+// bytes, and protobuf is transcoded from them. Table, YAML and converted versions are built from parsed trees. Its only
+// side effect is reading the clock for the ages in tables.
 import API
 import KVCore
 import NIOCore

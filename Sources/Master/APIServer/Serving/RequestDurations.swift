@@ -1,6 +1,6 @@
-// How long requests took: from their arrival to their answer, and without the time in which they waited for webhooks and
-// for a seat, by which service level objectives are judged. Nearly every request waits for neither. So only the
-// differences are kept beside the first family, and the second one is computed when metrics are read.
+// The two request-duration histograms: total time, and time without waiting for webhooks or a seat (the SLI metric).
+// Most requests wait for neither, so only the differences from the first histogram are recorded, and the second is
+// computed at scrape time.
 import NetHTTP
 import Synchronization
 
@@ -11,7 +11,7 @@ final class RequestDurations: Sendable {
     /// Upstream's second family begins with the bucket of 0.05 s.
     private static let joinedBuckets = 3
 
-    /// Of all requests with the same labels: how many are in another bucket without their waiting time, and that time.
+    /// For requests with the same labels: how many fall into another bucket without their waiting time, and that time.
     private struct Correction {
         var buckets = [Int64](repeating: 0, count: RequestDurations.buckets.count)
         var seconds = 0.0
@@ -49,7 +49,7 @@ final class RequestDurations: Sendable {
     private static func bucket(_ seconds: Double) -> Int? { buckets.firstIndex { seconds <= $0 } }
 
     private func compute(_ own: MetricFamily) {
-        // In this order: a request is in the family before its correction is made.
+        // The order matters: a request is added to the histogram before its correction is recorded.
         let corrections = corrections.withLock { $0 }
         var sums: [[String]: (buckets: [Int64], seconds: Double, count: UInt64)] = [:]
         for (labels, series) in whole.histograms {

@@ -1,5 +1,5 @@
-// The span of one HTTP request, with the store's part as a span below it. It exists only where a collector is
-// configured, and is recorded when the answer's head is sent.
+// The tracing span of one HTTP request, with a child span for the store. It exists only if a collector is configured,
+// and is recorded when the response headers are sent.
 import API
 import KVCore
 import NetHTTP

@@ -1,5 +1,4 @@
-// The metrics of the API server, under upstream's names. They are cheap enough for every request and do not depend on
-// the kinds that are served.
+// The API server's Prometheus metrics, with kube-apiserver's names. They are cheap enough to update on every request.
 import API
 import Glibc
 import NIOCore
@@ -49,7 +48,7 @@ final class ServerMetrics: Sendable {
         ProcessMetrics.register(registry)
     }
 
-    /// A client has shown a certificate that ends then, in seconds since 1970.
+    /// Records the expiry of a client certificate, in seconds since 1970.
     func sawCertificate(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
 
     fileprivate func refused(_ status: Int, _ labels: [String]) {

@@ -1,5 +1,4 @@
-// Logs requests that took long, with the ID by which client, audit log and this log name them. A busy master logs
-// some of them only.
+// Logs slow requests with their audit ID. A busy master logs only a sample of them.
 import Logging
 import Objects
 import Synchronization

@@ -1,6 +1,5 @@
-// The token with which a client gets the next part of a list: the revision that the list shows and the last key of the
-// part before. Opaque to clients. It holds nothing that the list's own URL does not decide: a forged token reads only
-// what its user may list anyway.
+// The `continue` token of a paginated list: the list's revision and the last key of the previous page. It is opaque to
+// clients. It is not signed, because a forged token can read only what its user may list anyway.
 import API
 import KVCore
 import NetPKI
@@ -8,7 +7,7 @@ import NetPKI
 struct ContinueToken: Sendable, Hashable {
     /// Nil: the current revision, which may be inconsistent with the first part.
     var revision: Revision?
-    /// The key's rest after the list's prefix; the list goes on behind it.
+    /// The last key of the previous page, without the list's prefix.
     var after: [UInt8]
 
     init(revision: Revision?, after: [UInt8]) {

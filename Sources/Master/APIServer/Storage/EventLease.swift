@@ -1,6 +1,6 @@
-// Events expire: each is written under a lease of the store that many events share. A new lease is taken from time to
-// time. Without a lease, for example while there is no leader, an event is written all the same and stays until it is
-// deleted.
+// Makes Events expire by attaching them to store leases (etcd-style TTLs). Many Events share one lease, and a new lease
+// is granted periodically. If no lease is available, for example without a leader, the Event is written without one and
+// stays until it is deleted.
 import API
 import KVCore
 import Objects

@@ -1,5 +1,5 @@
-// One change of one object on its way to all its watchers: parsed at most once, encoded at most once per (type,
-// representation). Confined to the feed's event loop. It must never be changed after a watcher has seen it.
+// One change of one object, shared by all its watchers. It is parsed at most once, and encoded at most once per event
+// type and format. It is confined to the watch feed's event loop, and must not change after a watcher has seen it.
 import API
 import KVCore
 import NIOCore
@@ -35,7 +35,7 @@ final class FeedObject {
         return labels
     }
 
-    /// Forgets what was read out of the bytes.
+    /// Drops the cached parse results.
     func settle() {
         cachedLabels = nil
         cachedTree = nil

@@ -1,4 +1,5 @@
-// The query of a list, watch or deletecollection: parsed and checked with upstream's words. Pure.
+// Parses and validates the query parameters of a list, watch or deletecollection, with kube-apiserver's messages. No
+// I/O.
 import API
 import KVCore
 import Objects
@@ -88,13 +89,13 @@ struct ListQuery: Sendable {
         return freshness
     }
 
-    /// A list from memory shows all, as upstream's cache does.
+    /// A list that may be served from stale memory ignores the limit, as with kube-apiserver's watch cache.
     var effectiveLimit: Int { resourceVersion == "0" && match != "Exact" ? 0 : limit }
 }
 
 /// Values of query parameters.
 enum Parameter {
-    /// As upstream reads them: everything but "", `0` and `false` says yes.
+    /// Parses a boolean as kube-apiserver does: everything except "", `0` and `false` is true.
     static func bool(_ text: String?) -> Bool { !["", "0", "false"].contains(text?.lowercased() ?? "") }
 
     static func integer(_ text: String?) throws(StatusError) -> Int? {

@@ -1,4 +1,5 @@
-// Walks the objects of a list in key order: selects, cuts at the limit, makes the token to go on.
+// Executes a list: walks the objects in key order, applies the selectors, stops at the limit and creates the `continue`
+// token.
 import API
 import Access
 import KVCore
@@ -9,10 +10,10 @@ struct ListScan {
     let view: KVView
     let resource: ResourceSchema
     let prefix: String
-    /// A name stands for one key at most.
+    /// Whether a name identifies at most one key.
     private let isOnePlace: Bool
     var filter: ObjectFilter
-    /// Keys up to here were in the first parts.
+    /// Keys up to this one were in earlier pages.
     var after: [UInt8] = []
     /// 0 = no limit.
     var limit = 0
@@ -43,7 +44,7 @@ struct ListScan {
         var storedBytes = 0
         /// Nil when the list is complete.
         var next: [UInt8]?
-        /// Objects behind the cut; nil with selectors.
+        /// The number of objects after this page; nil with selectors.
         var remaining: Int?
     }
 

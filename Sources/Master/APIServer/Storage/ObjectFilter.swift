@@ -13,11 +13,11 @@ struct ObjectFilter: Sendable {
     /// Field requirements beyond these three need the whole tree.
     private var needsTree: Bool
     private let resource: ResourceSchema
-    /// Each is looked for in all bytes of an object: a selector with thousands of requirements must not cost so much.
+    /// Each mark is searched for in all bytes of an object, so their number is limited.
     private static let marksMax = 4
-    /// Texts that stand in the bytes of every object that matches.
+    /// Substrings that occur in the stored bytes of every matching object: a cheap prefilter.
     private var marks: [StoredMark]
-    /// Terms of every object that matches.
+    /// The Bloom filter of the terms that every matching object has.
     private(set) var signature = Signature.empty
 
     /// `name` is that of a watch on one object's path.

@@ -1,6 +1,6 @@
-// The writes that created and bound the latest pods through this master, with times to the microsecond: objects have
-// whole seconds. In memory only, with a limit: the oldest pods go first. `tern trace pod` puts the journals of all
-// masters together.
+// An in-memory journal of the writes that created and bound recent pods through this master, with microsecond
+// timestamps (objects have only seconds). When it is full, the oldest pods are dropped. `tern trace pod` merges the
+// journals of all masters.
 import API
 import Admission
 import KVCore
@@ -8,7 +8,7 @@ import Objects
 import Synchronization
 import Tracing
 
-/// A write that moved a pod on.
+/// A write that created or bound a pod.
 struct PodWrite: Sendable {
     enum Action: String, Sendable { case create, bind }
     var action: Action
@@ -34,7 +34,7 @@ struct PodWrite: Sendable {
 
 package final class PodJournal: Sendable {
     static let podsMax = 2048
-    /// Of texts that clients choose.
+    /// The length limit of client-supplied strings.
     private static let textMax = 128
 
     private struct State {

@@ -1,5 +1,5 @@
-// The pure part of a deletion: options, preconditions, grace, finalizers of the propagation policy, and whether the
-// object goes now.
+// The rules of a deletion, without I/O: options, preconditions, grace period, the finalizers of the propagation policy,
+// and whether the object is removed now or only marked.
 import API
 import Objects
 
@@ -126,7 +126,8 @@ extension Removal {
 
     private static func mark(_ object: inout JSON, grace: Int, now: Double) {
         object["metadata", "deletionTimestamp"] = .string(Timestamp.text(now + Double(grace)))
-        // A definition is marked by its status: that has no grace, and its generation does not count it.
+        // A CRD is marked as terminating through its status: it has no grace period, and its generation does not
+        // change.
         if object.kind == Definition.kind.kind { return }
         object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(grace))
         if object.generation > 0 { object["metadata", "generation"] = .int(object.generation &+ 1) }

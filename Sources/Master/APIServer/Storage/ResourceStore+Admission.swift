@@ -1,5 +1,6 @@
-// The admission of writes: the data that webhooks and policies need for a plan, the calls of webhooks between two
-// plans, and requests that store no object of their own (evictions, bindings, tokens, reviews, exec).
+// Connects writes to admission: provides the data that webhooks and policies need, and calls webhooks between two
+// planning rounds. It also admits requests that store no object of their own (evictions, bindings, tokens, reviews,
+// exec).
 import API
 import Admission
 import KVCore

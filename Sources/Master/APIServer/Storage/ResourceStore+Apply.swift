@@ -1,6 +1,5 @@
-// Server-side apply of objects, and the owners of fields in ordinary writes. Owners are kept for objects that were
-// applied once, and for those of clients that will take over their own fields when they change to server-side apply.
-// Other objects carry no owners.
+// Server-side apply, and the tracking of `managedFields` in ordinary writes. Field managers are tracked only for
+// objects that have been applied, by server-side apply or by `kubectl apply`. Other objects have no `managedFields`.
 import API
 import Admission
 import KVCore

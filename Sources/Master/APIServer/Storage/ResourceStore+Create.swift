@@ -1,5 +1,5 @@
-// Creating objects. Order as upstream's: admission, the kind's preparation, validation, validating admission,
-// allocation, transaction.
+// Creates objects. The steps are in kube-apiserver's order: mutating admission, the kind's preparation, validation,
+// validating admission, allocation, and the transaction.
 import API
 import Access
 import Admission

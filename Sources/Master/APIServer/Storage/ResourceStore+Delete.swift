@@ -1,6 +1,6 @@
-// Deleting objects, one or many: marked while grace or finalizers hold them, else removed together with what they had
-// allocated. Each deletion is a transaction with a revision of its own, also among many: a watch that breaks between
-// two of them is resumed without a gap.
+// Deletes one object or a collection. An object with a grace period or finalizers is only marked; otherwise it is
+// removed, and its allocations are released. Each deletion is a separate transaction with its own revision, so a watch
+// that breaks between two of them resumes without a gap.
 import API
 import Admission
 import KVCore
@@ -65,8 +65,8 @@ extension ResourceStore {
         }
     }
 
-    /// Deletions of a collection that are under way at a time: enough to share the log's rounds, few enough that other
-    /// writers have their turn.
+    /// The number of concurrent deletions in a collection: enough to batch Raft writes, few enough not to starve other
+    /// writers.
     static let deletionsAtOnce = 64
 
     /// Deletes all objects that match; those already gone are skipped. Answers with the objects that it found.

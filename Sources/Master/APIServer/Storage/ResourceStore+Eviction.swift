@@ -1,4 +1,4 @@
-// `pods/eviction`: the pod's deletion and what its disruption budget loses by it are one transaction.
+// The subresource `pods/eviction`: one transaction deletes the pod and updates its PodDisruptionBudget.
 import API
 import KVCore
 import Kinds

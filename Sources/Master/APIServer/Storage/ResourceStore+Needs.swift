@@ -1,5 +1,5 @@
-// Waiting for an object that a controller is about to make: a pod that is created right after its namespace needs the
-// account `default`. The create continues in any case, and admission decides about it.
+// Lets a create wait briefly for an object that a controller is about to create. For example, a pod in a brand-new
+// namespace needs the ServiceAccount `default`. After the wait the create proceeds in any case, and admission decides.
 import API
 import Admission
 import KVCore

@@ -1,5 +1,4 @@
-// POST to subresources that do something to their parent: binding, eviction, and those that `Policy` answers (tokens,
-// reviews).
+// Handles POST to action subresources: binding, eviction, and those that `Policy` implements (tokens, reviews).
 import API
 import Admission
 import KVCore

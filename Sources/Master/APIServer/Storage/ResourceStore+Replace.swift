@@ -1,5 +1,5 @@
-// PUT and PATCH of an object or of one of its subresources, over trees: shared by the HTTP handlers and the in-process
-// client.
+// PUT and PATCH of an object or subresource, on parsed JSON trees. The HTTP handlers and the in-process client share
+// this code.
 import API
 import Access
 import KVCore

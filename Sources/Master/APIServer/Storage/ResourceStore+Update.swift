@@ -1,5 +1,5 @@
-// Replacing and patching objects: one path, since a patch is a replacement whose new object is made from the stored
-// one. An update that changes nothing is not written, so that it wakes no watcher.
+// The update path, shared by PUT and PATCH: a patch is an update whose new object is derived from the stored one. An
+// update that changes nothing is not written, so it triggers no watch event.
 import API
 import Admission
 import KVCore
@@ -102,7 +102,7 @@ extension ResourceStore {
         let value = encoded(object, call, view)
         var unchanged = outcome
         unchanged.object["metadata", "resourceVersion"] = .string(old.resourceVersion)
-        // A value that another key encrypts now is written again.
+        // A value that was encrypted with an old key is rewritten even if it is unchanged.
         let isStale = view.isStale(call.key)
         if write.effects.isEmpty && !isStale && StoredObject.areSame(value, kv.value) { return .answer(unchanged) }
         return WritePlan(

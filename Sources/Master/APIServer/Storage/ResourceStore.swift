@@ -1,7 +1,7 @@
-// Every change is the same write: read current state from memory, transform the tree, propose one guarded transaction,
-// and begin again when a guard failed. Several masters do this at the same time; the guards make it race-free. A
-// refusal that is based on local state reaches no client before ReadIndex has confirmed it: a lagging follower must not
-// deny an object that another master just made.
+// The single write path of the API server. A write reads the current state from memory and *plans* a transaction, whose
+// guards (conditions) assert what it read. If a guard fails because of a concurrent write, it is planned again. This
+// lets all masters write at once without locks. An error that is based on local state is returned only after a
+// ReadIndex has confirmed it: a lagging master must not deny an object that another master has just created.
 import API
 import Access
 import Admission
@@ -15,9 +15,8 @@ import Raft
 package struct ResourceStore: Sendable {
     static let attemptsMax = 24
 
-    /// A write that began longer ago is not planned again when a guard fails. It may have been held while leadership
-    /// moved: its client may have given up and written through another master, and the old write must not overwrite
-    /// that.
+    /// A write that is older than this is not retried after a conflict. It may have been delayed by a leader change,
+    /// and its client may since have written through another master; the old write must not overwrite that.
     let replansWithin: Duration
     /// The time limit for all webhooks of one write.
     let webhookTimeMax: Duration
@@ -107,7 +106,7 @@ package struct WriteCall: Sendable {
     var fieldManager = ""
     /// The subresource that is recorded with owners of fields, when it differs from `subresource`.
     var fieldSubresource: String?
-    /// The owners of the object's fields, when an apply has found them.
+    /// The object's `managedFields`, if an apply has computed them.
     var managed: ManagedFields?
     /// The entry does nothing unless this is the leader's term when it is appended.
     var fence: Term?
@@ -187,7 +186,7 @@ extension ResourceStore {
         throw Status.failure("Conflict", "the object is written too often by others; please try again", details: [:])
     }
 
-    /// Nil: the write had to wait for others that use the same quota. These have ended now, and it must be planned
+    /// Proposes the plan. Returns nil if the write had to wait for others that use the same quota, and must be planned
     /// again.
     private func propose(_ given: Txn, _ charge: QuotaCharge?, _ fence: Term?) async throws(StatusError) -> TxnResult? {
         let txn = try await store.sealed(given)
