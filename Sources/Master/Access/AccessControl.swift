@@ -1,5 +1,5 @@
-// Authentication, impersonation and authorization of requests. Nothing here waits: what a webhook must answer first is
-// done again with its answer (`consulted`).
+// The entry point for authentication, impersonation and authorization of requests. The checks are synchronous. If one
+// needs a webhook's response, `consulted` fetches it and repeats the check.
 import API
 import Objects
 
@@ -20,7 +20,7 @@ package struct AccessControl: Sendable {
         _ credentials: Credentials, reader: any ObjectReader
     ) throws(StatusError) -> Identification {
         var owner = try authenticator.identify(credentials, reader: reader)
-        // A front proxy names another user than its certificate.
+        // With a front proxy, the user comes from the headers and not from the certificate.
         if let shown = credentials.certificate, !shown.userIDs.isEmpty, credentials.proxy == nil {
             guard shown.userIDs.count == 1, !shown.userIDs[0].isEmpty else { throw Status.unauthorized() }
             owner.user.uid = shown.userIDs[0]
@@ -49,7 +49,8 @@ package struct AccessControl: Sendable {
 }
 
 extension AccessControl {
-    /// Does work that authorizes, and repeats it until it had all answers that it needed.
+    /// Runs `body`, which makes authorization checks, and repeats it until all webhook responses that it needs are
+    /// available.
     package func consulted<Value: Sendable>(
         by consultation: AccessConsultation, _ work: () throws(StatusError) -> Value
     ) async throws(StatusError) -> Value {
@@ -60,7 +61,7 @@ extension AccessControl {
         }
     }
 
-    /// The same for work that waits.
+    /// The same for an async `body`.
     package func consulted<Value: Sendable>(
         waiting work: () async throws(StatusError) -> Value
     ) async throws(StatusError) -> Value {

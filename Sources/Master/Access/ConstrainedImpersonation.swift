@@ -1,6 +1,6 @@
-// Impersonation for some requests only. The right to impersonate has two parts: to be somebody, by a verb of the mode
-// (`impersonate:user-info` on `users`), and to do in that role what the request asks (`impersonate-on:user-info:list`
-// on `pods`). Modes, verbs and limits are upstream's. Pure.
+// Constrained impersonation, with Kubernetes' modes, verbs and limits. The caller needs two permissions: one to assume
+// the identity (`impersonate:user-info` on `users`), and one for the action under that identity
+// (`impersonate-on:user-info:list` on `pods`). No I/O.
 import API
 import Objects
 
@@ -39,7 +39,7 @@ enum ImpersonationMode: String {
 /// The checks of one mode.
 struct ConstrainedImpersonation {
     private static let group = "authentication.k8s.io"
-    /// From so many values on, one check for all of them comes first.
+    /// With this many values or more, a single wildcard check is tried first.
     private static let manyMin = 4
 
     let mode: ImpersonationMode

@@ -21,7 +21,7 @@ package struct Verdict: Sendable {
         return all
     }
 
-    /// A request that nobody judged.
+    /// A verdict for a request that skips authentication and authorization.
     package init(refused asked: RequestAttributes, _ error: StatusError) {
         attributes = asked
         refusal = error

@@ -1,6 +1,6 @@
-// The admission plugins in upstream's order: first all that change the object, then, after validation, those that
-// only refuse. Everything works on local memory; the API server repeats a refusal after ReadIndex before a client
-// sees it.
+// The chain of built-in admission plugins, in kube-apiserver's order: first the mutating phase, then, after validation,
+// the validating phase. Plugins read only local memory. That may be stale, so the API server confirms a rejection after
+// a ReadIndex before the client sees it.
 import API
 import Access
 import KVCore

@@ -1,4 +1,4 @@
-// Every controller of a master, in one list. A new controller is a `ControllerArea` that stands in `areas`.
+// The list of all controllers of a master. To add one, implement `ControllerArea` and add it to `areas`.
 
 import API
 

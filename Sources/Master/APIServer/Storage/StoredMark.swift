@@ -1,15 +1,15 @@
-// A quick look at stored bytes before anything in them is parsed. What a selector demands stands in the text of each
-// object that matches, as the object was written: an object without it is passed over. The others are read and judged.
+// A substring prefilter for selectors. If an object matches a selector, the required label or field occurs literally in
+// its stored JSON. So objects without that substring are skipped unparsed, and only the others are parsed and checked.
 import API
 import KVCore
 import Objects
 
-/// A piece of text that every matching object has.
+/// A substring that occurs in every matching object.
 struct StoredMark: Sendable {
     /// Longer texts, which no label or name has, are looked for by reading the objects.
     private static let bytesMax = 1000
     private let text: [UInt8]
-    /// For each byte under the end of the text: how far the text may go on before they can fit (Horspool's search).
+    /// The shift table of Horspool's search, indexed by the byte under the end of the pattern.
     private let steps: [UInt16]
     /// The text is one of the objects' `StoredTerms`.
     private let isTerm: Bool
@@ -27,7 +27,7 @@ struct StoredMark: Sendable {
         self.steps = steps
     }
 
-    /// Of a label that must have one value, or must be there.
+    /// The mark for a label that must exist or must have one value.
     init?(_ requirement: LabelSelector.Requirement) {
         let key = requirement.key
         switch requirement.op {
@@ -44,7 +44,7 @@ struct StoredMark: Sendable {
         "spec.nodeName", "involvedObject.name", "involvedObject.uid", "regarding.name", "regarding.uid"
     ]
 
-    /// Of a field that must have this value.
+    /// The mark for a field that must have this value.
     init?(_ requirement: FieldSelector.Requirement, of resource: GroupVersionResource) {
         guard requirement.isEqual, !requirement.value.isEmpty, Self.textFields.contains(requirement.field) else {
             return nil

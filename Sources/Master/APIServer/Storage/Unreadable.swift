@@ -1,12 +1,13 @@
-// Objects whose values no configured key decrypts. Reads of them and of lists with them fail in upstream's words: a
-// list that left them out would look as if they were deleted. The only way to delete them is upstream's unsafe one.
+// Handles stored objects that no configured key can decrypt. Reading one, or a list that contains one, fails with
+// kube-apiserver's message; omitting it from the list would make it look deleted. Only Kubernetes' unsafe delete option
+// can remove it.
 import API
 import Access
 import KVCore
 import Objects
 
 extension Refusals {
-    /// For a value that is encrypted still.
+    /// The error for a value that is still encrypted.
     static func unreadable(_ record: KeyValue, _ opener: (any ValueOpener)?) -> StatusError {
         Status.internalError("unable to transform key \(Go.quote(record.key.text)): \(reason(record, opener))")
     }
@@ -21,9 +22,8 @@ extension Refusals {
 extension ResourceStore {
     private static let unsafeVerb = "unsafe-delete-ignore-read-errors"
 
-    /// The deletion of an object that cannot be decrypted: without its finalizers, preconditions and admission, which
-    /// cannot be read. The user needs the right to this as well. nil: the object can be read, and is deleted in order
-    /// whatever the option says.
+    /// Plans the deletion of an undecryptable object, skipping finalizers, preconditions and admission. The user needs
+    /// a separate permission for this. Returns nil if the object is readable; it is then deleted normally.
     func planUnsafeDelete(_ call: WriteCall, _ removal: Removal, _ view: KVView) throws(StatusError) -> WritePlan? {
         guard let kv = view.get(call.key), kv.isEncrypted else { return nil }
         guard removal.ignoresReadError else { throw Refusals.unreadable(kv, view.opener) }

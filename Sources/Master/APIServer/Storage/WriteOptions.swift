@@ -1,5 +1,5 @@
-// dryRun, fieldManager and fieldValidation: query parameters that every write takes, refused with upstream's words.
-// Pure.
+// Parses and validates the query parameters of every write: `dryRun`, `fieldManager` and `fieldValidation`. Errors
+// match kube-apiserver's. No I/O.
 import API
 import Objects
 
@@ -61,7 +61,7 @@ struct WriteOptions {
         refuse("FieldValueRequired", "Required value: is required for apply patch", "fieldManager")
     }
 
-    /// The field manager of a client that names none: its program.
+    /// The default field manager: the name of the client program.
     static func manager(userAgent: String?) -> String {
         let program = (userAgent ?? "").utf8.prefix { $0 != UInt8(ascii: "/") }.filter { $0 >= 0x20 && $0 < 0x7f }
         return program.isEmpty ? "unknown" : String(decoding: program.prefix(128), as: UTF8.self)

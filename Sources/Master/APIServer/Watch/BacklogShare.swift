@@ -1,5 +1,5 @@
-// The part of the budget for unread answers that one watch holds: nothing while its client reads, else its backlog in
-// steps. Taken on the feed's event loop, given back on the connection's.
+// Charges a watch's unsent backlog to its account's budget for unread responses. The charge is zero while the client
+// keeps up, and otherwise grows in steps. It is taken on the watch feed's event loop and released on the connection's.
 import NetHTTP
 import Objects
 import Synchronization
@@ -30,7 +30,7 @@ final class BacklogShare: Sendable {
         return .more
     }
 
-    /// The client has read on, or is gone.
+    /// Releases the charge, because the client has caught up or disconnected.
     func give() {
         let all = held.exchange(0, ordering: .relaxed)
         if all > 0 { budget.give(all, by: user.name) }

@@ -1,4 +1,5 @@
-// The state that the feed's event loop owns: for each resource the recent events and the watchers. No I/O, no clock.
+// The state of `WatchFeed`, owned by its event loop: for each resource, a hub with the recent events and the watchers.
+// No I/O and no clock.
 import API
 import KVCore
 import KVReplica
@@ -13,7 +14,7 @@ struct WatcherID: Hashable, Sendable {
     static func next() -> WatcherID { WatcherID(value: counter.wrappingAdd(1, ordering: .relaxed).newValue) }
 }
 
-/// One watch under way.
+/// One open watch.
 final class Watcher {
     let subscription: WatchSubscription
     let sink: any WatchSink
@@ -57,12 +58,12 @@ final class Watcher {
 /// The watchers and recent events of one resource.
 final class ResourceHub {
     static let eventsMax = 128
-    /// Of the objects in the events that are kept; the store replays older ones.
+    /// The size limit of the retained events' objects. Older events are replayed from the store.
     static let bytesMax = 2 << 20
     let resource: GroupVersionResource
     let prefix: String
     let isNamespaced: Bool
-    /// Of the definition of a custom resource: watches end when it changes, and begin again in the new form.
+    /// Identifies the state of a custom resource's CRD. When it changes, watches end, and clients restart them.
     let edition: String?
     /// Events after this revision are all in `events`.
     private(set) var floor: Revision = .zero

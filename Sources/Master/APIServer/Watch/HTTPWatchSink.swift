@@ -1,6 +1,6 @@
-// A watch over HTTP: events as JSON lines, or as frames of protobuf, on one response. Bytes of an event are made once
-// and shared by all watchers of the same form. A client that does not read is ended when its backlog is above the
-// limit, or when its account holds more than its share of unread answers; it comes back from its last resourceVersion.
+// Streams a watch over HTTP, as JSON lines or protobuf frames. Each event is encoded once and shared by all watchers of
+// the same format. A slow client is disconnected when its backlog exceeds the limit, or when its account exceeds its
+// share of unread responses. It then resumes from its last resourceVersion.
 import API
 import KVCore
 import NIOCore

@@ -1,5 +1,5 @@
-// A watch inside the process: trees into an AsyncThrowingStream with a bounded buffer. A reader that falls behind gets
-// an error and must list again.
+// Delivers a watch to a client in the same process, as parsed objects in an `AsyncThrowingStream` with a bounded
+// buffer. A reader that falls behind gets an error and must list again.
 import API
 import KVCore
 import Synchronization

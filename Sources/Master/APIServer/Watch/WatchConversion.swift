@@ -1,12 +1,12 @@
-// The events of a watch whose objects a webhook converts. Events wait here in their order while a call is under way;
-// those that gather meanwhile go into the next call together. Confined to the feed's event loop.
+// Converts the events of a watch through a conversion webhook, preserving their order. Events that arrive during a call
+// are batched into the next call. Confined to the watch feed's event loop.
 import API
 import KVCore
 import NIOCore
 import Objects
 
 final class WatchConversion {
-    /// Events that wait; above it the watch ends, and its client comes back from its last resourceVersion.
+    /// The most events that may wait. Beyond it the watch ends, and the client resumes from its last resourceVersion.
     static let waitingMax = 10_000
     /// Events that are converted together.
     static let partMax = 500
@@ -38,7 +38,7 @@ final class WatchConversion {
         self.fail = fail
     }
 
-    /// Whether every event was passed on: only then a bookmark tells the truth.
+    /// Whether every event has been delivered. Only then may a bookmark be sent.
     var isIdle: Bool { waiting.isEmpty && !isRunning }
 
     /// Takes the next event; false when too many wait or the watch is over.

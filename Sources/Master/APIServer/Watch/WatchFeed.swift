@@ -83,7 +83,7 @@ final class WatchFeed: Sendable {
         }
     }
 
-    /// From now on only these resources are served: watches of others end.
+    /// Sets the served resources. Watches of all other resources end.
     func serve(_ resources: [ResourceSchema]) {
         eventLoop.execute {
             for hub in self.state.value.serve(resources) { self.end(hub.removeWatchers()) }
@@ -124,7 +124,7 @@ final class WatchFeed: Sendable {
         let hub = found
         let event = store.opened(stored)
         if event.isEncrypted {
-            // Watchers must not miss it: all read again, and are told what is wrong.
+            // Watchers must not silently miss this event, so all watches end with an error and clients list again.
             hub.reset(at: event.current.modRevision)
             return end(hub.removeWatchers())
         }

@@ -1,5 +1,5 @@
-// An event of a watch in protobuf: the length (4 bytes, big-endian), then a `meta.v1.WatchEvent` whose object is a
-// whole envelope of its own. Pure.
+// Encodes a watch event in protobuf: a 4-byte big-endian length, then a `meta.v1.WatchEvent` whose object has its own
+// envelope. No I/O.
 import API
 import NIOCore
 import Objects

@@ -1,5 +1,5 @@
-// The watchers of one resource. Each kubelet watches the pods of one node, and objects of one name such as its Node.
-// These watchers are found by that node or name: a change costs nothing for the others, however many nodes there are.
+// Indexes the watchers of one resource. Each kubelet watches the pods of one node, and single objects such as its Node.
+// Such watchers are looked up by node or name, so the cost of a change does not grow with the number of nodes.
 import API
 
 struct WatcherTable {

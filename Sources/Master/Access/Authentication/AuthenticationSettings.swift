@@ -1,4 +1,4 @@
-// The settings for authentication: outside issuers of tokens, and anonymous requests. The file has the format of
+// Authentication settings: external token issuers (OpenID Connect), and anonymous requests. The file has the format of
 // kube-apiserver's `AuthenticationConfiguration`.
 import API
 import NetPKI
@@ -82,7 +82,7 @@ package struct OpenIDFlags: Sendable {
     package var groupsPrefix = ""
     /// `key=value`.
     package var requiredClaims: [String] = []
-    /// PEM; "": the machine's authorities.
+    /// The CA certificates in PEM; empty means the system's trust store.
     package var authority = ""
     package var algorithms: [String] = []
 

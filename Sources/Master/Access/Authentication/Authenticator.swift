@@ -1,7 +1,6 @@
-// Finds the user of a request: the one that a front proxy names, the subject of a client certificate, the owner of a
-// token (of a service account, of an outside issuer, static or bootstrap), or anonymous. Wrong credentials are refused
-// with 401 and never become anonymous. The objects to which a token is bound are looked up for each request, so that a
-// token ends with its account.
+// Authenticates a request: by front-proxy headers, client certificate or bearer token (service account, OpenID Connect,
+// static or bootstrap), or else as anonymous. Invalid credentials get 401 and are never treated as anonymous. The
+// objects that a token is bound to are looked up on every request, so deleting them revokes the token.
 import API
 import Objects
 
@@ -52,8 +51,9 @@ package struct Authenticator: Sendable {
         return Identification(user: .anonymous)
     }
 
-    /// A master's certificate for kubelets never makes an administrator here, so that a Node with a false address leads
-    /// to no rights. Those for kubelets of the first release have the group (`KubeletAccess.formerTLS`).
+    /// Maps a client certificate to a user. A master's kubelet-client certificate never grants administrator rights
+    /// here, so a Node that reports a master's address gains nothing. The legacy form of that certificate
+    /// (`KubeletAccess.formerTLS`) does carry the administrators' group.
     private static func user(_ certificate: Credentials.Certificate) -> UserInfo {
         var groups = certificate.organizations
         if certificate.commonName == Self.kubeletClientName { groups.removeAll { $0 == "system:masters" } }
@@ -149,7 +149,7 @@ enum BootstrapToken {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Compares in a time that does not depend on the position of a difference.
+    /// Compares in constant time.
     static func isSame(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         guard left.count == right.count, !left.isEmpty else { return false }
         return zip(left, right).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0

@@ -1,4 +1,4 @@
-// The credentials that a client sent, and the user to whom they belong.
+// The unverified credentials of a request, and the result of authenticating them.
 import API
 import Kinds
 import Objects
@@ -75,6 +75,6 @@ package struct Identification: Sendable, Hashable {
     package var user: UserInfo
     /// Facts about the credentials for the audit log.
     package var annotations: [String: String] = [:]
-    /// The Secret whose token was shown, when its label does not name this day yet.
+    /// The token's Secret, if its last-used label needs an update.
     package var usedSecret: Secret?
 }

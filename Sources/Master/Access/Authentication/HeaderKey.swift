@@ -1,4 +1,4 @@
-// Keys of a user's extra values, as headers name them.
+// Decodes the keys of a user's extra fields from HTTP header names.
 
 enum HeaderKey {
     /// Decodes a key, in which characters that header names cannot contain are percent-encoded.

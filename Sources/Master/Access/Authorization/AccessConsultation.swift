@@ -1,6 +1,6 @@
-// Authorization is synchronous and never waits; webhooks answer late. A piece of work that needs the answer of an
-// authorization webhook records the question here and goes on as if the request was refused. Then the question is asked,
-// and the work is repeated with the answer. Without webhooks nothing of this happens.
+// Lets synchronous authorization use asynchronous webhooks. When a check needs a webhook's response, it records the
+// query here and provisionally counts as denied. The caller then sends the recorded queries and repeats the check with
+// the responses.
 import API
 import Objects
 import Synchronization
@@ -21,7 +21,7 @@ struct AccessQuestion: Hashable {
     }
 }
 
-/// The answers that one request has got so far: nothing is asked twice.
+/// The webhook responses that one request has received, so that no query is sent twice.
 package final class AccessConsultation: Sendable {
     @TaskLocal static var current: AccessConsultation?
 
@@ -51,7 +51,7 @@ package final class AccessConsultation: Sendable {
         }
     }
 
-    /// Asks the recorded questions. false: there is nothing to repeat the work for.
+    /// Sends the recorded queries. Returns false if there is no reason to repeat the checks.
     func settle() async -> Bool {
         let open = state.withLock { state in
             defer { state.open = [] }

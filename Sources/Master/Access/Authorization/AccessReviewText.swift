@@ -1,4 +1,4 @@
-// A request as the SubjectAccessReview that authorization webhooks get. Pure.
+// Encodes a request as the SubjectAccessReview that authorization webhooks receive. No I/O.
 import API
 import Objects
 
@@ -46,7 +46,7 @@ enum AccessReviewText {
         ]
     }
 
-    /// The size of what the client has chosen.
+    /// The size of the client-controlled fields.
     static func chosenBytes(_ specification: JSON) -> Int {
         let members = specification["resourceAttributes"] ?? specification["nonResourceAttributes"]
         return members?.serialized().count ?? 0

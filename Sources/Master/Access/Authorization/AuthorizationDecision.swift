@@ -1,4 +1,4 @@
-// The answer of an authorizer, and the refusal that a client gets for it.
+// An authorizer's decision, and the error that a denied client receives.
 import API
 import Objects
 
@@ -7,7 +7,7 @@ package struct AuthorizationDecision: Sendable, Hashable {
     package enum Outcome: Sendable { case allowed, denied, noOpinion }
     package var outcome: Outcome
     package var reason: String
-    /// Why an authorizer could not answer; "" when all did.
+    /// The error of an authorizer that could not decide; empty if there was none.
     package var failure = ""
     package init(_ outcome: Outcome, reason: String = "", failure: String = "") {
         self.outcome = outcome
@@ -18,7 +18,8 @@ package struct AuthorizationDecision: Sendable, Hashable {
 
 /// Refusals of requests, in upstream's words.
 package enum Refusals {
-    /// An authorizer that gave no answer might have allowed the request: the client may ask again.
+    /// The error for a request that was not allowed. If an authorizer failed, it might have allowed the request, so the
+    /// client may retry.
     package static func refused(_ attributes: RequestAttributes, _ decision: AuthorizationDecision) -> StatusError {
         if decision.failure.isEmpty { return Status.forbidden(attributes, reason: decision.reason) }
         return Status.internalError("authorization of \(Go.quote(attributes.path)): \(decision.failure)")

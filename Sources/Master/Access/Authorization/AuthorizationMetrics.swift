@@ -1,4 +1,4 @@
-// Figures about the calls of authorization webhooks, with upstream's names.
+// Metrics of authorization webhook calls, with kube-apiserver's names.
 import NetHTTP
 
 struct AuthorizationMetrics: Sendable {

@@ -1,6 +1,5 @@
-// One authorization webhook: an outside server that is asked with SubjectAccessReviews whether a user may do something.
-// Answers are kept for a while. A missing answer is never an allowance: the webhook's rules say whether the request is
-// refused or the next authorizer decides.
+// The client of one authorization webhook: it sends SubjectAccessReviews and caches the decisions. A failed call never
+// allows a request. The webhook's failure policy says whether the request is denied or the next authorizer decides.
 import API
 import Logging
 import NIOCore
@@ -33,7 +32,7 @@ package final class AuthorizationWebhook: Sendable {
         var until: ContinuousClock.Instant
     }
     private static let keptMax = 8192
-    /// Longer questions are not kept: clients choose the texts in them.
+    /// Larger queries are not cached, because clients control their contents.
     private static let keptBytesMax = 10_000
     private static let answerBytesMax = 1 << 20
     private static let attemptsMax = 5
@@ -60,8 +59,8 @@ package final class AuthorizationWebhook: Sendable {
         http = HTTPClient(configuration: settings, group: group, logger: logger)
     }
 
-    /// The answer, from memory. A question that has none yet is noted in the present consultation, and the request counts
-    /// as refused meanwhile.
+    /// Returns the cached decision. On a cache miss it records the query in the current `AccessConsultation`, and the
+    /// request counts as denied for now.
     func authorize(_ request: RequestAttributes) -> AuthorizationDecision {
         let review = AccessReviewText.specification(request)
         switch rules.match(review) {

@@ -1,5 +1,6 @@
-// The authorizers in their order: system:masters, Node, RBAC, unless the master has settings of its own
-// (`AuthorizerChain`). The first that allows decides; reasons of the others go into the refusal.
+// Authorizes requests. By default it checks `system:masters`, then the Node authorizer, then RBAC; `AuthorizerChain`
+// holds a configured order instead. The first authorizer that allows the request decides. If none does, their reasons
+// go into the error.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// The authorizers of a master with settings of its own, in their order. The first that allows or denies decides. The
-// order can be replaced while requests run.
+// A configured list of authorizers. The first one that allows or denies a request decides. The list can be replaced
+// while requests are running.
 import API
 import Logging
 import NIOCore

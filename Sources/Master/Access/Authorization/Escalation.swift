@@ -1,5 +1,5 @@
-// Users grant no more than they hold: the author of a Role or a binding must have every permission in it, or the verb
-// `escalate` (`bind`).
+// RBAC's protection against privilege escalation: the author of a role or binding must already hold every permission in
+// it, or have the verb `escalate` (for roles) or `bind` (for bindings).
 import API
 import Objects
 
@@ -28,7 +28,7 @@ package struct Escalation: Sendable {
         PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]), PolicyRule(verbs: ["*"], urls: ["*"])
     ]
 
-    /// Each change is checked, also one of labels alone: by labels other roles aggregate these rules.
+    /// Checks every change of a role, even of labels alone, because labels make other roles aggregate its rules.
     private func role(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let request = write.attributes
         if isAllowed(write, verb: "escalate", resource: request.resource, name: request.name, reader) { return }

@@ -1,6 +1,6 @@
-// The permissions of kubelets: a kubelet may use its own Node and lease, the pods on it, and the secrets, config maps,
-// accounts and volumes of those pods. The rules are upstream's node authorizer's. Which pods run on a node comes from
-// the reader's index; mirror pods give their kubelet no access.
+// The Node authorizer, with Kubernetes' rules. A kubelet may access its own Node and Lease, the pods on it, and the
+// Secrets, ConfigMaps, ServiceAccounts and volumes of those pods. The pods of a node come from the reader's index.
+// Mirror pods grant no access.
 import API
 import Objects
 
@@ -134,7 +134,8 @@ extension NodeAuthorizer {
         return isNamed || (request.resource == "secrets" && isOfVolume(request, node, reader))
     }
 
-    /// A pod's spec does not name the claims that are made for it from templates: these name the pod.
+    /// Whether a claim was generated from a template for a pod on this node. The pod's spec does not name such claims;
+    /// they refer to the pod.
     private func isMadeForPod(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
         let claim = reader.get(.resourceClaims, namespace: request.namespace, name: request.name)
         guard let owner = claim?.controllerReference, owner.kind == "Pod", let name = owner["name"]?.string,
@@ -151,7 +152,7 @@ extension NodeAuthorizer {
                 guard let name = bound?["spec", "volumeName"]?.string,
                     let volume = reader.get(.persistentVolumes, namespace: nil, name: name),
                     let source = volume["spec", "csi"],
-                    // A claim may name any volume: the volume says whose it is.
+                    // A claim can name any volume, so the volume's own claim reference decides.
                     volume["spec", "claimRef", "namespace"]?.string == use.namespace,
                     volume["spec", "claimRef", "name"]?.string == claim
                 else { return false }

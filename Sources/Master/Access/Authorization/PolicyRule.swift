@@ -1,5 +1,5 @@
-// A rule of a Role. `covers` compares rules with rules, for the check that users grant no more than they hold. Pure
-// values, compiled once from the objects and kept.
+// One RBAC rule, compiled once from a Role or ClusterRole. `covers` compares rules with each other, for the check
+// against privilege escalation. No I/O.
 import API
 import Objects
 

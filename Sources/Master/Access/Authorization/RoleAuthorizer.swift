@@ -1,4 +1,5 @@
-// RBAC: allowed when a rule of a role that is bound to the user allows it; otherwise it has no opinion.
+// The RBAC authorizer. It allows a request if a role that is bound to the user has a matching rule, and otherwise has
+// no opinion.
 import API
 import Objects
 

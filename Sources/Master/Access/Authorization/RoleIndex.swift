@@ -1,6 +1,5 @@
-// Roles and bindings, compiled for questions by subject: the index finds the bindings that name a user or one of the
-// user's groups, and their rules. It is rebuilt only when one of the objects changed; a question costs a few dictionary
-// look-ups.
+// An index of RBAC roles and bindings by subject: it finds the bindings of a user and the user's groups, and their
+// rules, in a few dictionary lookups. It is rebuilt only when a role or binding changes.
 import API
 import Objects
 import Synchronization
@@ -12,7 +11,7 @@ struct RoleIndex: Sendable {
         var namespace: String
         var roleKind: String
         var roleName: String
-        /// Subject in words, by the key under which it is found.
+        /// The display name of each subject, by index key.
         var subjects: [String: String]
     }
 

@@ -6,7 +6,7 @@ import Objects
 
 package struct WebhookAuthorizerRules: Sendable {
     package var name: String
-    /// For a question with all its repetitions.
+    /// The timeout of one query, including retries.
     package var timeout = Duration.seconds(30)
     /// How long answers are kept; nil: not at all.
     package var authorizedTTL: Duration? = .seconds(300)

@@ -1,11 +1,11 @@
-// The administrators of a cluster: the users of its kubeconfigs, as a group with a binding that can be deleted. The
-// group `system:masters` has its rights in every program, and nothing takes them away: it is for emergencies.
+// The administrators' group. Kubeconfigs use a group whose ClusterRoleBinding can be deleted to revoke them. The rights
+// of `system:masters` are built in and cannot be revoked, so that group is only for emergencies.
 import API
 
 package enum Administrators {
     /// As kubeadm's `kubeadm:cluster-admins`.
     package static let group = "tern:cluster-admins"
-    /// On the namespace kube-system, which nobody deletes: the binding was made once.
+    /// An annotation on kube-system, which cannot be deleted. It records that the binding has been created once.
     static let annotation = "tern.local/cluster-admins"
 
     static let binding: JSON = [
@@ -17,7 +17,7 @@ package enum Administrators {
 }
 
 extension Bootstrap {
-    /// Gives the administrators their rights, once in the life of a cluster: who deletes the binding means it.
+    /// Creates the administrators' binding, only once in a cluster's lifetime: deleting it is a deliberate revocation.
     package func administrators() async throws(StatusError) {
         let system = try await client.get(.namespaces, namespace: nil, name: "kube-system")
         guard system.annotations[Administrators.annotation] == nil else { return }

@@ -1,5 +1,5 @@
-// Objects that show how the cluster is set up: priority levels and flow schemas, the range of service addresses, the
-// default storage class.
+// Creates a cluster's default platform objects: priority levels and FlowSchemas, the ServiceCIDR, and the default
+// StorageClass.
 import API
 import Kinds
 
@@ -46,8 +46,8 @@ extension Bootstrap {
         } catch { if !error.isConflict { throw error } }
     }
 
-    /// The class of claims that name none: directories on the disks of the nodes. An administrator who wants another
-    /// default takes the annotation away; a deleted class is created again when the next leader starts.
+    /// Creates the default StorageClass, which uses directories on the nodes' disks. To use another default, an
+    /// administrator removes its annotation. If it is deleted, the next leader recreates it.
     package func storageClass() async throws(StatusError) {
         let local: JSON = [
             "kind": "StorageClass", "apiVersion": "storage.k8s.io/v1",

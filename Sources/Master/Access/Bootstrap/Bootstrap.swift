@@ -25,7 +25,7 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    /// Writes under way at the same time.
+    /// The most concurrent writes.
     static let writesMax = 32
     let client: any ObjectClient
     let configuration: Configuration
@@ -119,8 +119,8 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    /// Makes the objects of the Service `kubernetes` name the masters that live. Only addresses of the Service's family
-    /// are of use to its clients.
+    /// Updates the endpoints of the Service `kubernetes` to the live masters. Only addresses of the Service's IP family
+    /// are listed.
     package func publish(masters all: [String]) async throws(StatusError) {
         let family = MasterService.family(of: configuration.apiAddress)
         let addresses = all.filter { MasterService.family(of: $0) == family }
@@ -170,7 +170,7 @@ extension Bootstrap {
         }
     }
 
-    /// Many writes side by side, since each waits for the disks of a majority.
+    /// Runs the writes concurrently, because each one waits for a majority's disks.
     private func writeAll(
         _ objects: [JSON], _ write: @escaping @Sendable (JSON) async throws(StatusError) -> Void
     ) async throws(StatusError) {

@@ -1,6 +1,5 @@
-// Default RBAC: the roles of the components of a cluster. Facts of Kubernetes, in the notation
-// that DefaultRoles.swift explains. A line that ends with a backslash goes on in the next one.
-// Nothing here is code; a test parses all of it.
+// Kubernetes' default RBAC roles for system components, as data in the notation that `DefaultRoles.swift` explains. A
+// backslash at the end of a line continues it.
 
 extension DefaultRoles {
     static let systemText = """

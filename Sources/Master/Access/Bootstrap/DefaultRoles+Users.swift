@@ -1,7 +1,5 @@
-// Default RBAC: the roles that people are given, and the ones that are aggregated into them.
-// Facts of Kubernetes, in the notation
-// that DefaultRoles.swift explains. A line that ends with a backslash goes on in the next one.
-// Nothing here is code; a test parses all of it.
+// Kubernetes' default RBAC roles for users, and the roles that are aggregated into them, as data in the notation that
+// `DefaultRoles.swift` explains. A backslash at the end of a line continues it.
 
 extension DefaultRoles {
     static let usersText = """

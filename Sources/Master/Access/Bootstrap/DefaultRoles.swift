@@ -1,7 +1,11 @@
-// The default roles and bindings of RBAC, from a compact text: a heading `Kind [namespace/]name`, then one line a
-// rule (`verbs | groups | resources | names`, `url verbs paths`), a subject (`User:`, `Group:`, `SA:namespace/name`),
-// `role Kind/name` where a binding's role has another name, or `aggregate label:value`. Every controller's role is
-// bound to its account in kube-system. Parsed at start only; nothing of it stays in memory.
+// Parses the default RBAC roles and bindings from a compact text notation, once at startup. Each object begins with the
+// heading `Kind [namespace/]name`. Each further line is one of:
+// - a rule: `verbs | groups | resources | names`, or `url verbs paths`
+// - a subject: `User:`, `Group:` or `SA:namespace/name`
+// - `role Kind/name`, if a binding's role has another name
+// - `aggregate label:value`
+//
+// Each controller's role is bound to its ServiceAccount in kube-system.
 import API
 
 package enum DefaultRoles {
@@ -20,7 +24,7 @@ package enum DefaultRoles {
         all += all.filter { $0.kind == "ClusterRole" && $0.name.hasPrefix("system:controller:") }.map(controllerBinding)
         all += objects(of: clusterText)
         for i in all.indices { label(&all[i]) }
-        // `edit` takes in `view`, and `admin` takes in `edit`: three rounds settle it.
+        // `edit` aggregates `view`, and `admin` aggregates `edit`, so three rounds are enough.
         for _ in 0..<3 { aggregate(&all) }
         return all
     }
@@ -32,9 +36,9 @@ package enum DefaultRoles {
         }
     }
 
-    /// The additional permissions of Tern's own nodes: joining by token, and a worker that is kubelet, proxy and
-    /// resolver in one. Tokens for masters are in neither group, and make no nodes. Masters have no more than they need
-    /// as controllers towards aggregated servers.
+    /// Tern's additional roles: for joining with a token, and for workers, which are kubelet, proxy and DNS server in
+    /// one. Join tokens for masters are in neither group and cannot register nodes. Toward aggregated servers, masters
+    /// have only the permissions that their controllers need.
     private static let clusterText = """
         ClusterRoleBinding kubeadm:kubelet-bootstrap
           role ClusterRole/system:node-bootstrapper

@@ -1,5 +1,5 @@
-// The objects through which pods find the masters and the resolver: the Services `kubernetes` and `kube-dns`, and the
-// endpoints of the first, which name the masters that live.
+// Builds the Services through which pods find the API and DNS (`kubernetes` and `kube-dns`), and the endpoints of
+// `kubernetes`, which list the live masters.
 import API
 
 package enum MasterService {

@@ -1,5 +1,5 @@
-// Aggregated ClusterRoles: their rules are those of the roles that their selectors choose, in the order of names,
-// each once. Used for the default roles; a controller keeps the rest in step.
+// Computes the rules of an aggregated ClusterRole: the rules of all roles that its selectors match, in name order,
+// without duplicates. Bootstrap uses it for the default roles; a controller keeps all aggregated roles up to date.
 import API
 
 package enum RoleAggregation {

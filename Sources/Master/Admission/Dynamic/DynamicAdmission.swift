@@ -1,5 +1,5 @@
-// The webhooks and policies of one request. A value without I/O, made again in each round of planning; it stops at the
-// first missing answer (`Consultation`).
+// Runs the admission webhooks and policies of one request. It does no I/O: it stops at the first webhook whose response
+// is missing, and is created again for the next planning round (see `Consultation`).
 import API
 import Kinds
 

@@ -1,5 +1,5 @@
-// Limits how many Events clients may write: on a master, in a namespace, by a user or about an object. The settings have
-// the format of kube-apiserver's EventRateLimit.
+// The admission plugin EventRateLimit: limits the rate of Event writes per master, namespace, user or involved object.
+// The settings have kube-apiserver's format.
 import API
 import Access
 import Objects
@@ -52,12 +52,12 @@ package struct EventLimit: Sendable, Equatable {
     }
 }
 
-/// The allowances of one limit. Time is an argument.
+/// The token buckets of one limit. The time is an argument.
 package struct EventAllowances: Sendable {
     private struct Allowance: Sendable {
         var left: Double
         var at: Double
-        /// The request that used it last: its plan may be repeated.
+        /// The request that last took a token, so that a retry of it is not charged again.
         var last = ""
     }
     package let limit: EventLimit
@@ -83,7 +83,7 @@ package struct EventAllowances: Sendable {
         return isAllowed
     }
 
-    /// Drops allowances that are whole again, else the oldest half.
+    /// Drops buckets that are full again, or else the oldest half.
     private mutating func forget(_ now: Double) {
         all = all.filter { $0.value.left + (now - $0.value.at) * limit.qps < limit.burst }
         guard all.count >= limit.keysMax else { return }

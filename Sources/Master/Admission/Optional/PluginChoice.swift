@@ -1,6 +1,6 @@
-// The choice of admission plugins by `--enable-admission-plugins` and `--disable-admission-plugins`. Names are
-// kube-apiserver's. A plugin that is not known, or cannot be switched, is an error: nobody should believe in a rule that
-// is not applied. Pure.
+// Parses `--enable-admission-plugins` and `--disable-admission-plugins`, with kube-apiserver's plugin names. An unknown
+// plugin, or one that cannot be switched, is an error, so that an operator never relies on a plugin that does not run.
+// No I/O.
 import API
 
 package struct PluginChoice: Sendable, Equatable {

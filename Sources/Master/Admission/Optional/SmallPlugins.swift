@@ -1,8 +1,8 @@
-// Admission plugins that are off unless chosen: each is one rule.
+// Small admission plugins that are off by default: AlwaysPullImages, DenyServiceExternalIPs and PodNodeSelector.
 import API
 import Objects
 
-/// A node's images are used only by pods whose credentials are valid for them: every start asks the registry.
+/// Forces a pull at every container start, so that a pod can use only images that its own credentials can access.
 package struct AlwaysPullImages: AdmissionPlugin {
     private static let members = ["initContainers", "containers", "ephemeralContainers"]
 
@@ -54,7 +54,7 @@ package struct AlwaysPullImages: AdmissionPlugin {
     }
 }
 
-/// A Service with `externalIPs` takes the traffic of these addresses from everybody (CVE-2020-8554).
+/// Rejects new `externalIPs`, with which a Service can intercept traffic to any address (CVE-2020-8554).
 package struct DenyServiceExternalIPs: AdmissionPlugin {
     package func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("services"), write.operation == .create || write.operation == .update else { return }
@@ -66,7 +66,7 @@ package struct DenyServiceExternalIPs: AdmissionPlugin {
     }
 }
 
-/// The pods of a namespace run on the nodes that its annotation selects.
+/// Restricts a namespace's pods to the nodes that its annotation selects.
 package struct PodNodeSelector: AdmissionPlugin {
     static let annotation = "scheduler.alpha.kubernetes.io/node-selector"
 

@@ -1,8 +1,8 @@
-// The interface of admission plugins.
+// The protocol that built-in admission plugins implement.
 import API
 import Objects
 
-/// One plugin. Each part defaults to nothing.
+/// One admission plugin. Every method does nothing by default.
 package protocol AdmissionPlugin: Sendable {
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError)
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError)

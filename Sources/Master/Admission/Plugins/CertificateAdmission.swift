@@ -1,5 +1,6 @@
-// Certificate requests: only users with the verb `approve` or `sign` for the signer decide about them, and no request
-// may ask for the group system:masters. Only users with the verb `attest` name a signer's authorities.
+// Admission for certificates. Approving or signing a CertificateSigningRequest needs the verb `approve` or `sign` for
+// its signer, and no request may ask for the group `system:masters`. Writing a signer's ClusterTrustBundle needs the
+// verb `attest`.
 import API
 import Access
 import NetPKI

@@ -1,12 +1,12 @@
-// One ConfigMap decides where new kubeconfigs and commands for further machines lead, with their tokens, and which
-// names stand in the masters' certificates. Many programs may write ConfigMaps of kube-system; this one is the
-// administrators'.
+// Allows only administrators to write the ConfigMap `kube-system/tern-control-plane`. It sets the endpoint to which new
+// kubeconfigs and join commands send their credentials, and the names in the masters' certificates. Ordinary write
+// access to ConfigMaps in kube-system is too common to protect it.
 import API
 import Access
 import Objects
 
 struct ControlPlaneRights: AdmissionPlugin {
-    /// `ControlPlaneNames.object`, which this module does not know.
+    /// A copy of `ControlPlaneNames.object`, which this module cannot import.
     private static let object = "tern-control-plane"
     let authorizer: Authorizer
 

@@ -1,4 +1,5 @@
-// Claims and Ingresses that name no class get the cluster's default one. Of several defaults the newest counts.
+// Admission plugins that give the default class to PersistentVolumeClaims and Ingresses without one. If there are
+// several defaults, the newest wins.
 import API
 import Kinds
 import Objects

@@ -1,5 +1,5 @@
-// Claims with admin access get devices that others use. Only namespaces with a label, which their users cannot set, may
-// contain such claims.
+// Admission for ResourceClaims with `adminAccess`, which grants access to devices that other pods are using. Such
+// claims are allowed only in namespaces with the admin-access label, which ordinary users cannot set.
 import API
 import Objects
 

@@ -1,6 +1,6 @@
-// The status of a claim for devices has two kinds of authors: the scheduler gives the devices, and their drivers report
-// on them. Each needs a right of its own beside the one to write the status, so that a driver cannot give devices away,
-// nor report on another driver's. The rights are upstream's (`resourceclaims/binding`, `resourceclaims/driver`).
+// Admission for the status of ResourceClaims. The scheduler writes the allocation, and drivers write the device status.
+// Each needs an extra permission (`resourceclaims/binding`, `resourceclaims/driver`), so that a driver can neither
+// allocate devices nor report on another driver's.
 import API
 import Access
 import Objects

@@ -1,5 +1,5 @@
-// Applies the LimitRanges of a namespace: containers get the defaults that they left out, and pods and claims that ask
-// too little, too much, or far more than they request are refused.
+// The admission plugin LimitRanger. It applies a namespace's default requests and limits to containers, and rejects
+// pods and claims that violate a minimum, a maximum or the limit-to-request ratio.
 import API
 import Kinds
 import Objects

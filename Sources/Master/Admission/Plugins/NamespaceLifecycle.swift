@@ -1,5 +1,6 @@
-// Nothing is created in a namespace that is missing or being deleted; four namespaces are never deleted.
-// The API server guards the transaction with the Namespace's revision, so the decision still holds when it is written.
+// The admission plugin NamespaceLifecycle. It rejects new objects in a namespace that is missing or terminating, and
+// protects four system namespaces from deletion. The write's transaction requires the Namespace to be unchanged, so the
+// check cannot race with a deletion.
 import API
 import Objects
 

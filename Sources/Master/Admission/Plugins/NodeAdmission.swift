@@ -1,5 +1,5 @@
-// Small plugins about nodes: a new node is tainted until it is ready, and pods tolerate a node that is not ready for
-// five minutes.
+// Two small admission plugins. TaintNodesByCondition taints a new node until it is ready. DefaultTolerationSeconds lets
+// pods tolerate a not-ready or unreachable node for the configured time.
 import API
 import Objects
 

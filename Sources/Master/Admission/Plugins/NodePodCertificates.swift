@@ -1,6 +1,6 @@
-// Which certificates a kubelet may ask for in the name of pods: for those that run on its node, with the account that
-// they have. Signers rely on it, because they see only the request. An object that is not there yet is no refusal for
-// good: the kubelet tries again.
+// The NodeRestriction rules for PodCertificateRequests: a kubelet may request certificates only for pods on its node,
+// with their own ServiceAccount. Signers rely on this check, because they see only the request. If a referenced object
+// is not visible yet, the error is temporary and the kubelet retries.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// A kubelet writes its own Node, lease and certificate requests, and the pods that are bound to it, and nothing of
-// another node's. So a stolen node certificate does little harm. Tokens are in NodeTokens.swift.
+// The admission plugin NodeRestriction. A kubelet may write only its own Node, Lease and certificate requests, and the
+// pods bound to it, which limits the harm of a stolen node certificate. The rules for tokens are in `NodeTokens.swift`.
 import API
 import Access
 import Kinds
@@ -175,7 +175,7 @@ package struct NodeRestriction: AdmissionPlugin {
         }
     }
 
-    /// Only the masters give ranges of pod addresses: with one of its choice a node would get the traffic of others.
+    /// Only masters may assign pod CIDRs. A node that chose its own could attract other nodes' traffic.
     private func podRange(_ write: WriteRequest, _ node: String) throws(StatusError) {
         guard write.attributes.subresource.isEmpty, write.operation != .delete else { return }
         let given = NodeRanges.texts(write.object["spec"])

@@ -1,5 +1,6 @@
-// Which service-account tokens a kubelet may ask for: bound to a pod that runs on its node, and for an audience that
-// the pod's own volumes name. Other audiences need the verb `request-serviceaccounts-token-audience`.
+// The NodeRestriction rules for service-account tokens. A kubelet may request a token only if it is bound to a pod on
+// its node, and for an audience that the pod's volumes name. Other audiences need the verb
+// `request-serviceaccounts-token-audience`.
 import API
 import Access
 import Objects

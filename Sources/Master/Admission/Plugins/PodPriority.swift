@@ -1,4 +1,5 @@
-// `priorityClassName` becomes a number; without one the global default, or zero.
+// The admission plugin Priority: resolves a pod's `priorityClassName` to its numeric priority. A pod without a class
+// gets the global default, or zero.
 import API
 import Kinds
 import Objects

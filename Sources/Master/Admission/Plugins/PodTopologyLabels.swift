@@ -1,5 +1,5 @@
-// A pod says in which zone and region it runs: it takes these labels over from its node, when it is bound or created
-// there, and shows them to its containers.
+// The admission plugin PodTopologyLabels: copies the node's zone and region labels to a pod when the pod is bound to
+// the node or created on it.
 import API
 import Kinds
 import Objects

@@ -1,5 +1,5 @@
-// Authors of admission policies and bindings must be allowed to read the parameters that they name: expressions could
-// else show them objects that they may not see.
+// Requires the author of an admission policy or binding to have read access to its parameter objects. Otherwise
+// expressions could reveal objects that the author may not see.
 import API
 import Access
 import Kinds
@@ -68,7 +68,7 @@ struct PolicyParameterAdmission: AdmissionPlugin {
             version: wanted?.version ?? "*", resource: wanted.flatMap(reader.resource)?.resource ?? "*")
     }
 
-    /// As upstream prints a user.
+    /// Formats a user as kube-apiserver does.
     private static func shown(_ user: UserInfo) -> String {
         let extra = user.extra.sorted { $0.key < $1.key }.map { "\($0.key):[\($0.value.joined(separator: " "))]" }
         let groups = user.groups.joined(separator: " ")

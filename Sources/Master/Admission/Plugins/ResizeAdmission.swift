@@ -1,5 +1,6 @@
-// Refuses a resize that the pod's node can never grant: it asks for more than the node has for all pods, or the node
-// does not run Linux. A resize for which there is only no room at present is the kubelet's to defer.
+// Admission for in-place pod resizes. It rejects a resize that can never succeed: one that exceeds the node's
+// allocatable resources, or is on a non-Linux node. If the node only lacks room right now, the kubelet defers the
+// resize.
 import API
 import Objects
 

@@ -1,4 +1,5 @@
-// A pod that names a RuntimeClass gets its overhead and runs where the class does; an unknown class is refused.
+// The admission plugin RuntimeClass: adds the class's overhead and scheduling constraints to a pod, and rejects an
+// unknown class.
 import API
 import Objects
 
@@ -39,7 +40,7 @@ struct RuntimeClassAdmission: AdmissionPlugin {
         if !more.isEmpty { write.object["spec", "tolerations"] = .array(given + more) }
     }
 
-    /// Only the class says what a pod costs beside its containers.
+    /// A pod's overhead may come only from its RuntimeClass.
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation == .create else { return }
         let given = write.object["spec", "overhead"]

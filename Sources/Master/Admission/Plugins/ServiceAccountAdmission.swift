@@ -1,6 +1,6 @@
-// Every pod runs as an account that exists: `default` when none is named. Its token, the cluster's certificate
-// authority and the namespace are mounted as a projected volume, and the account's image pull secrets are taken over.
-// An account may limit the Secrets of its pods.
+// The admission plugin ServiceAccount. It sets a pod's account to `default` if none is named, and requires the account
+// to exist. It mounts the token, the cluster's CA and the namespace as a projected volume, and copies the account's
+// image pull secrets. It also enforces the account's list of mountable Secrets.
 import API
 import Access
 import KVCore

@@ -1,5 +1,5 @@
-// Volumes and claims that are in use are not removed: a finalizer holds them, and a controller takes it away when they
-// are no longer used. Claims grow only where their class allows it.
+// Admission plugins for storage. StorageObjectInUseProtection adds the finalizers that keep volumes and claims while
+// they are in use. PersistentVolumeClaimResize lets a claim grow only if its class allows expansion.
 import API
 import Objects
 

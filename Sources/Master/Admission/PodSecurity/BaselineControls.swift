@@ -1,5 +1,5 @@
-// The controls of the baseline level: they prevent known ways from a pod to its host. In the order of upstream's
-// answers.
+// The checks of the Pod Security level `baseline`, which prevents known privilege escalations. They are listed in the
+// order of Kubernetes' messages.
 import API
 import Kinds
 import Objects

@@ -1,12 +1,12 @@
-// One control of the Pod Security Standards (https://kubernetes.io/docs/concepts/security/pod-security-standards), and
-// the judgement of a pod by all that a level has. Controls are values: they get a pod and return why it falls short, in
-// upstream's words. Pure.
+// Defines a control (one check) of the Pod Security Standards, and evaluates a pod against all controls of a level. A
+// control takes a pod and returns its violation, with Kubernetes' message. No I/O. See
+// https://kubernetes.io/docs/concepts/security/pod-security-standards.
 import API
 import Access
 import Kinds
 import Objects
 
-/// Why a pod falls short of one control.
+/// A pod's violation of one control.
 package struct PodSecurityViolation: Sendable, Hashable {
     package var reason: String
     package var detail: String
@@ -58,7 +58,7 @@ package enum PodSecurityStandards {
     private static let minorMax =
         (baseline + restricted).flatMap(\.versions).map(\.minor).max() ?? 0
 
-    /// Why a pod falls short, in upstream's order; empty when it is good.
+    /// The pod's violations, in Kubernetes' order; empty if it complies.
     package static func violations(of pod: SecuredPod, by demand: PodSecurityDemand) -> [PodSecurityViolation] {
         var minor = minorMax
         if case .release(let wanted) = demand.version { minor = min(wanted, minorMax) }

@@ -1,4 +1,4 @@
-// Counts the decisions of Pod Security, under upstream's names.
+// Metrics of Pod Security decisions, with kube-apiserver's names.
 import API
 import NetHTTP
 import Objects

@@ -1,6 +1,5 @@
-// The demands of a namespace on its pods: a level of the Pod Security Standards and their version, for each of three
-// modes. They come from the labels of the namespace, and where it has none, from the server's configuration. Pure
-// values.
+// A namespace's Pod Security policy: a level and a version for each of the modes enforce, audit and warn. The values
+// come from the namespace's labels, or else from the server's configuration. No I/O.
 import API
 import Kinds
 import Objects
@@ -40,7 +39,7 @@ package enum PodSecurityVersion: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// The demand of one mode: `restricted:latest`.
+/// The level and version of one mode, such as `restricted:latest`.
 package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
     package var level: PodSecurityLevel = .privileged
     package var version: PodSecurityVersion = .latest
@@ -53,13 +52,13 @@ package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
     package var description: String { "\(level.rawValue):\(version)" }
 }
 
-/// The demands of a namespace in each mode.
+/// The level and version of each mode in a namespace.
 package struct PodSecurityPolicy: Sendable, Hashable {
-    /// Pods that fall short are refused.
+    /// Pods that violate it are rejected.
     package var enforce = PodSecurityDemand()
     /// Pods that violate it are recorded in the audit log and counted.
     package var audit = PodSecurityDemand()
-    /// The authors of pods that fall short are warned.
+    /// Pods that violate it cause a warning.
     package var warn = PodSecurityDemand()
 
     package init() {}

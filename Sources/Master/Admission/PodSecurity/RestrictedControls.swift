@@ -1,4 +1,5 @@
-// The controls that the restricted level adds: how hardened pods are written. In the order of upstream's answers.
+// The checks that the Pod Security level `restricted` adds to `baseline`. They are listed in the order of Kubernetes'
+// messages.
 import API
 import Objects
 

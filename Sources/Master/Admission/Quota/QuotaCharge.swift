@@ -1,9 +1,9 @@
-// The usage that a write adds to the quotas of its namespace, and the check whether they allow it. Pure: it changes a
-// quota's tree, and the ledger writes it.
+// Computes the usage that a write adds to its namespace's ResourceQuotas, and checks it against their limits. It only
+// modifies the quota object in memory; `QuotaLedger` writes it.
 import API
 import Objects
 
-/// A decided write, as quotas see it.
+/// A planned write, as quotas see it.
 package struct QuotaCharge: Sendable {
     let resource: GroupVersionResource
     package let namespace: String

@@ -1,7 +1,7 @@
-// Keeps quotas exact while many objects are created at once. Each create carries the new usage in its own transaction,
-// guarded by the usage before it. The ledger knows the usage after the writes under way, so that the next create is
-// based on it and a thousand creates share a few rounds of the log. When a write fails, those based on it are planned
-// again.
+// Keeps ResourceQuota usage exact under concurrent creates. Each create updates the quota in its own transaction,
+// guarded by the previous usage. The ledger tracks the usage after all writes in flight, so the next create can build
+// on it without waiting, and a thousand creates share a few Raft rounds. When a write fails, the writes that built on
+// it are planned again.
 import API
 import KVCore
 import KVReplica
@@ -15,7 +15,8 @@ package final class QuotaLedger: Sendable {
         case done(Result<TxnResult, ProposeError>)
         /// The stored usage itself forbids the write.
         case refused(StatusError)
-        /// Writes under way would use up the quota, or change what this one depends on: wait for them.
+        /// Writes in flight would exhaust the quota, or change what this write depends on. The caller must wait for
+        /// them.
         case held
     }
 
@@ -36,7 +37,7 @@ package final class QuotaLedger: Sendable {
         var settled = Revision.zero
         var begun: UInt64 = 0
         var ended: UInt64 = 0
-        /// Raised when a write failed: the results of writes that were based on it do not count.
+        /// Incremented when a write fails, which invalidates the writes that built on it.
         var age = 0
         var waiting: [(after: UInt64, CheckedContinuation<Void, Never>)] = []
     }

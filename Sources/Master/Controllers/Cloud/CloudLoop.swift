@@ -1,5 +1,6 @@
-// Brings nodes, Services and routes in line with what a cloud provider says. The loop has a single key: an address that
-// one Service gives back is what another one waits for. It looks at everything every ten seconds, and after a change.
+// The cloud controller's loop: reconciles nodes, Services and routes with the cloud provider. It uses a single queue
+// key, because one Service may be waiting for the address that another one releases. It runs after each change and
+// every ten seconds.
 
 import API
 
@@ -43,7 +44,7 @@ struct CloudLoop: ControllerArea {
     }
 }
 
-/// One look at all nodes, Services and routes.
+/// One reconciliation of all nodes, Services and routes.
 private struct CloudRound {
     let provider: any CloudProvider
     let caches: Caches

@@ -1,5 +1,5 @@
-// The changes of objects that follow from a provider's answers: nodes get addresses, ids and labels, services their
-// ingress. Pure.
+// Turns a cloud provider's responses into object changes: addresses, IDs and labels for nodes, and ingress addresses
+// for Services. No I/O.
 
 import API
 

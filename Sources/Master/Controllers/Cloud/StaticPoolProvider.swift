@@ -1,5 +1,5 @@
-// A provider for machines without a cloud: load balancers get addresses from a configured pool, and the workers answer
-// for them on their network. A Service gets one address for each of its families that the pool has.
+// The cloud provider `static`, for bare-metal clusters. LoadBalancer Services get addresses from a configured pool, and
+// the workers announce them on their network. A Service gets one address per IP family that the pool has.
 
 import API
 
@@ -40,7 +40,7 @@ package struct StaticPoolProvider: CloudProvider {
         return IPAddress(text).map { [$0] }
     }
 
-    /// Every machine is there as long as its node is; one that is another provider's is left alone.
+    /// An instance exists as long as its Node does. Nodes of another provider are ignored.
     package func instance(node: String, providerID: String) async throws(CloudError) -> CloudAnswer {
         let own = "static://\(node)"
         return providerID.isEmpty || providerID == own ? .found(CloudInstance(providerID: own)) : .notMine

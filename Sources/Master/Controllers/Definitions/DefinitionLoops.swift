@@ -1,5 +1,5 @@
-// The loops of CustomResourceDefinitions. One accepts their names and establishes them. The other deletes all objects
-// of a definition that is being deleted, then the definition.
+// The two controllers of CustomResourceDefinitions. One accepts a CRD's names and marks it as established. The other
+// deletes all objects of a terminating CRD, and then lets the CRD go.
 
 import API
 

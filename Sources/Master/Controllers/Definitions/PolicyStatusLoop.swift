@@ -1,5 +1,5 @@
-// Checks the expressions of each ValidatingAdmissionPolicy against the types of the objects that it matches, and writes
-// the warnings into its status.
+// A controller that checks the expressions of each ValidatingAdmissionPolicy against the types of the objects that it
+// matches, and writes the warnings into its status.
 
 import API
 

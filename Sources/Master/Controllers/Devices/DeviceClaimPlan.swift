@@ -1,4 +1,4 @@
-// Claims for devices that live with a pod: makes them from their templates and names them in the pod's status. Pure.
+// Creates a pod's ResourceClaims from their templates, and records their names in the pod's status. No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// The controller of claims for devices: makes those that live with pods, and cleans up after pods. Allocation is the
-// scheduler's.
+// The ResourceClaim controller: creates claims from templates for pods, and releases claims after pods finish. The
+// scheduler does the allocation.
 
 import API
 

@@ -1,5 +1,5 @@
-// Takes pods that have ended out of the claims for devices that they used. A claim that nobody uses gives its devices
-// back, and one that was made for a pod is deleted with it. Pure.
+// Removes finished pods from the reservations of their ResourceClaims. An unused claim is deallocated, and a claim that
+// was generated for a pod is deleted. No I/O.
 
 import API
 

@@ -1,11 +1,10 @@
-// The garbage collector's shell: metadata of everything that is served flows into the graph on every master; while
-// this master leads, each touched object is judged and the verdict carried out. The graph alone never decides a
-// deletion: the object and its missing owners are read from the API server first, and the deletion holds only for the
-// version read.
+// The garbage collector. Every master feeds the metadata of all objects into an `OwnerGraph`; the leading master
+// evaluates each changed object and acts on the result. The graph may be stale, so before a deletion the collector
+// reads the object and its missing owners from the API server, and deletes only the version that it read.
 
 import API
 
-/// Deletes what has lost its owners; finishes foreground and orphan deletions.
+/// Deletes objects whose owners are gone, and completes foreground and orphan deletions.
 package final class GarbageCollector: Sendable {
     private let sources: OwnershipSources
     private let graph: Shared<OwnerGraph>
@@ -68,7 +67,7 @@ package final class GarbageCollector: Sendable {
             if object.isForeground { return await finishForeground(object, leader) }
             return Performed()
         }
-        // Most objects have a living owner. The graph's word is enough for these, since nothing is deleted.
+        // Most objects have a live owner. The cached graph is enough for them, because nothing is deleted.
         if graph.withLock({ $0.verdict(object) }) == .keep { return Performed() }
         do throws(StatusError) {
             let tree = try await leader.client.get(

@@ -1,6 +1,6 @@
-// The owner references of all objects as a graph, from their metadata alone. It says what is to be done with an object
-// whose owners are gone or going. Pure; it never asks the API server itself, but says which owners must be looked up
-// before an object may be deleted.
+// The garbage collector's graph of owner references, built from object metadata. It decides what to do with an object
+// whose owners are deleted or terminating. It does no I/O, but tells the caller which owners to look up before a
+// deletion.
 
 import API
 
@@ -156,8 +156,8 @@ package struct OwnerGraph: Sendable {
         }
     }
 
-    /// Owners of an object deleted in the foreground that are part of a circle: each waits for the next one's deletion,
-    /// so that none of them would ever be deleted.
+    /// The owners that form a cycle with an object in foreground deletion. Each waits for the next, so none would ever
+    /// be deleted.
     package func ownersInCircle(with uid: String) -> [String] {
         waitingOwners(of: uid).filter { owner in
             var seen: Set<String> = [owner]
@@ -174,7 +174,7 @@ package struct OwnerGraph: Sendable {
         Self.blocked(objects[uid]).sorted().filter { objects[$0]?.waitsForDependents == true }
     }
 
-    /// References to objects that exist, but in another namespace, where no owner reference reaches.
+    /// References to owners that exist only in another namespace, which is invalid.
     package func strangers(among owners: [OwnedObject.Reference], of object: OwnedObject) -> [OwnedObject.Reference] {
         owners.filter { owner in objects[owner.uid].map { !reaches($0, object) } ?? false }
     }

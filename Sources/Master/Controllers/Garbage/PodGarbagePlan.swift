@@ -1,5 +1,5 @@
-// Removes pods that no other component removes: those on nodes that are gone, those deleted before they were scheduled,
-// finished ones beyond the limit, and those ending on nodes that an administrator has declared out of service. Pure.
+// The pod garbage collector. It deletes pods on nodes that no longer exist, terminating pods that were never scheduled,
+// finished pods beyond the threshold, and terminating pods on out-of-service nodes. No I/O.
 
 import API
 

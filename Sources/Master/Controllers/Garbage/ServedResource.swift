@@ -1,5 +1,5 @@
-// The resources of the API server, as far as namespace deletion and garbage collection need them. The master that runs
-// the controllers passes them in.
+// Describes the served API resources to the namespace controller and the garbage collector. The master supplies the
+// list.
 
 import API
 

@@ -1,7 +1,7 @@
-// Secrets of type `kubernetes.io/service-account-token`: the controller fills them with a token that never expires, the
-// cluster's CA and the namespace, and deletes them with their account. The token is valid only while the Secret and the
-// account exist: the API server looks both up each time. The signing key is elsewhere: signing is a closure of the
-// master.
+// The controller of Secrets of type `kubernetes.io/service-account-token`. It fills them with a token that never
+// expires, the cluster's CA and the namespace, and deletes them with their account. The token is valid only while the
+// Secret and the account exist: the API server looks both up each time. The master passes in a closure that signs
+// tokens.
 
 import API
 
@@ -83,7 +83,7 @@ struct AccountTokenLoop: ControllerArea {
     }
 }
 
-/// The shell: before it deletes or fills a Secret it asks the API server, since a cache may lag.
+/// The controller loop. Its cache may lag, so it rereads a Secret from the API server before deleting or filling it.
 struct AccountTokenController: Sendable {
     /// A key of a Secret that is gone: `gone:namespace/account/secret`.
     static let gone = "gone:"

@@ -1,5 +1,5 @@
-// Certificate signing requests of kubelets: approves those that may have what they ask for, signs what is approved, and
-// deletes old requests. Keys and X.509 are elsewhere: the owner of the CA passes closures that read and sign a request.
+// The controller of CertificateSigningRequests: approves valid kubelet requests, signs approved requests, and deletes
+// old ones. It has no keys or X.509 code; the master passes in closures that parse and sign a request.
 
 import API
 
@@ -49,7 +49,8 @@ package enum CertificatePlan {
         return isJoining ? .deny(message: problem) : nil
     }
 
-    /// A node serves under its own addresses. With any other it could impersonate another server.
+    /// A node's serving certificate may contain only its own addresses. With any other it could impersonate another
+    /// server.
     private static func foreignAddress(
         _ identity: RequestedIdentity, _ node: String, _ taken: TakenNames, _ nodesAt: (String) -> [String]
     ) -> String? {
@@ -133,9 +134,9 @@ package enum CertificatePlan {
     }
 }
 
-/// The shell: asks, approves, signs.
+/// The controller loop that reviews, approves and signs requests.
 struct CertificateController: Sendable {
-    /// Between two looks at a request that nobody has decided.
+    /// The interval between checks of an undecided request.
     private static let openMilliseconds: Int64 = 60_000
 
     let authority: CertificateAuthority

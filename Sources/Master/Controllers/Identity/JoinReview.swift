@@ -1,14 +1,14 @@
-// Decides whether a machine that joins gets the certificate of a node: looks at its token, at the node of that name,
-// and at the certificates that were given lately. A refusal is written into the request, where the machine reads it.
+// Decides whether a joining machine gets a node certificate. It checks the token, an existing Node of that name, and
+// recently issued certificates. A denial is written into the CertificateSigningRequest, where the machine reads it.
 
 import API
 
 struct JoinReview: Sendable {
     private static let userPrefix = "system:bootstrap:"
-    /// Before the next look at a name about which another request is being decided.
+    /// The retry delay while another request for the same name is being decided.
     private static let openMilliseconds: Int64 = 100
     private static let retryMilliseconds: Int64 = 1000
-    /// Between two looks at a request that is left to an administrator.
+    /// The interval between checks of a request that waits for an administrator.
     private static let pendingMilliseconds: Int64 = 60_000
 
     let caches: Caches
@@ -20,7 +20,7 @@ struct JoinReview: Sendable {
         health = setup.health
     }
 
-    /// A new term as the leader begins.
+    /// Resets the state when this master becomes leader.
     func reset() { names.withLock { $0 = GrantedNames() } }
 
     func connect() {
@@ -38,17 +38,17 @@ struct JoinReview: Sendable {
         return caches.nodes.get(String(user.dropFirst(SignerRules.nodePrefix.count))) != nil
     }
 
-    /// The nodes that have an address and live, the oldest first: to that one it belongs.
+    /// The live nodes that have this address, oldest first. The address belongs to the oldest.
     func nodes(at address: String, now: Int64) -> [String] {
         caches.nodes.values("ip:\(IPAddress(address)?.description ?? address)")
             .filter { known($0, now)?.isKept == true }
             .sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map(\.name)
     }
 
-    /// nil: no kubelet has ever reported as this node, so that no machine is it.
+    /// nil if no kubelet has ever reported as this node, so that no machine holds the name.
     private func known(_ node: NodeView, _ now: Int64) -> KnownNode? {
         guard let ready = node.conditions["Ready"], ready.reason != NodeLifecyclePlan.neverReported else { return nil }
-        // A new leader has heard of no node before its term, but finds those marked that were silent.
+        // A new leader has seen no heartbeats from before its term, but silent nodes are already marked.
         let taint = node.taints.first { $0.taint.key == NodeLifecyclePlan.unreachable }
         let marked = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
         return KnownNode(
@@ -82,7 +82,7 @@ struct JoinReview: Sendable {
         }
     }
 
-    /// Learns what earlier leaders gave.
+    /// Loads the certificates that earlier leaders issued.
     private func recall(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError) {
         if names.withLock({ $0.isComplete }) { return }
         let since = leader.now() &- KnownNode.keptMilliseconds

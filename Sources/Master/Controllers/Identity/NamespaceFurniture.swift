@@ -1,4 +1,5 @@
-// The objects that every namespace has: the service account `default` and the ConfigMap with the cluster's CA. Pure.
+// Creates the objects that every namespace has: the ServiceAccount `default` and the ConfigMap with the cluster's CA.
+// No I/O.
 
 import API
 

@@ -1,9 +1,9 @@
-// Which machine has which node's name. Two machines with one name would run each of its pods twice, and a join token
-// would open the Secrets of every node. So no machine gets the name or an address of a node that lives. Pure.
+// Prevents a joining machine from taking the name or an address of a live node. Otherwise two machines would run the
+// same pods, and a join token would give access to the Secrets of any node. No I/O.
 
 import API
 
-/// A node of the cluster, as far as machines that join must respect it.
+/// An existing node, with the facts that the check of a joining machine needs.
 package struct KnownNode: Sendable, Hashable {
     /// How long a silent node keeps its name and its addresses, in milliseconds.
     package static let keptMilliseconds: Int64 = 300_000
@@ -23,14 +23,14 @@ package struct KnownNode: Sendable, Hashable {
 
     package var isKept: Bool { isReady || silence < Self.keptMilliseconds }
 
-    /// `at 10.0.0.4 and is Ready`.
+    /// A phrase for messages, such as `at 10.0.0.4 and is Ready`.
     fileprivate var state: String {
         (address.isEmpty ? "" : "at \(address) ") + "and "
             + (isReady ? "is Ready" : "was there \(silence / 1000) s ago")
     }
 }
 
-/// The names for which machines got a certificate lately: their Nodes may not exist yet. Belongs to one master's term.
+/// The names that recently got a certificate, whose Nodes may not exist yet. Valid for one leader's term.
 package struct GrantedNames: Sendable {
     package struct Grant: Sendable, Hashable {
         /// The name of the certificate request.

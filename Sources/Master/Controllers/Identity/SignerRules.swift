@@ -1,6 +1,6 @@
-// The certificates that each of the cluster's signers issues. A user who may approve requests for one signer must not
-// obtain another signer's certificates by it: a serving certificate never gives access to the API. Upstream's rules and
-// words. Pure.
+// The rules for what each built-in certificate signer may issue, as in Kubernetes. They keep a user who may approve
+// requests for one signer from obtaining another signer's kind of certificate: a serving certificate must never grant
+// API access. No I/O.
 
 /// The rules of `kubernetes.io/...` signers.
 package enum SignerRules {

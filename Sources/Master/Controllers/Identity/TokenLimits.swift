@@ -1,5 +1,5 @@
-// The limits of a bootstrap token beside its time: one name, or a number of machines. The token's Secret has the
-// limits in members of their own, which other readers of bootstrap tokens ignore. Pure.
+// Optional limits of a bootstrap token: a single node name, or a number of uses. They are stored as extra keys in the
+// token's Secret, which other tools ignore. No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// The loops of what belongs to namespaces and to the cluster as a whole: sweeping, default accounts, the published CA,
-// aggregated roles, certificates.
+// The controller loops for namespaces and cluster identity: namespace deletion, default ServiceAccounts, the published
+// CA, aggregated roles and certificates.
 
 import API
 

@@ -1,7 +1,6 @@
-// Empties a namespace that is being deleted: first the pods, and when none is left everything else, resource by
-// resource; then the finalizer goes. So a pod keeps its secrets, policies and services until it has ended. Conditions
-// name the objects that still hold the namespace. The sweep itself talks to the API server; a pure function turns its
-// findings into conditions.
+// Empties a terminating namespace: first the pods, then all other resources, and finally removes the finalizer.
+// Deleting pods first lets them keep their Secrets, policies and Services until they have stopped. The namespace's
+// conditions report the objects that remain.
 
 import API
 
@@ -22,7 +21,7 @@ package struct Remainder: Sendable, Hashable {
         self.error = error
     }
 
-    /// The namespace cannot go yet.
+    /// Whether this resource still blocks the deletion of the namespace.
     var isInTheWay: Bool { count > 0 || !error.isEmpty }
 }
 
@@ -126,7 +125,7 @@ struct NamespaceSweep: Sendable {
         return performed
     }
 
-    /// Short at first; a namespace that has been held for minutes is looked at every few seconds.
+    /// The retry delay: short at first, and a few seconds once the namespace has been blocked for minutes.
     static func wait(_ namespace: JSON, now: Int64) -> Int64 {
         let since = Timestamp.milliseconds(namespace["metadata", "deletionTimestamp"]?.string ?? "") ?? now
         return min(max(now &- since, 0) / 8 + 250, 8_000)

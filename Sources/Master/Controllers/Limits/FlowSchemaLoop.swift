@@ -1,4 +1,4 @@
-// Reports in each FlowSchema whether its priority level exists.
+// A controller that sets each FlowSchema's condition `Dangling`, which says whether its priority level is missing.
 
 import API
 

@@ -1,5 +1,5 @@
-// Keeps the status of ResourceQuotas: counts when a quota is new or changed, when something of its namespace is gone,
-// when a pod has ended, and every few minutes.
+// The ResourceQuota controller. It recounts the usage when a quota is created or changed, when an object in its
+// namespace is deleted, when a pod finishes, and every few minutes.
 
 import API
 

@@ -1,6 +1,6 @@
-// Which Endpoints a deleted Service has left behind. Endpoints may also exist without any Service, as the lock of an
-// election or as an application's state: those must stay. Every master remembers the deletions that it sees, so that a
-// new leader finishes what its predecessor did not. Pure.
+// Tracks which Endpoints belonged to a deleted Service and must be deleted too. Endpoints that never had a Service,
+// such as leader-election locks, must stay. Every master records the deletions that it sees, so that a new leader can
+// finish its predecessor's work. No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// EndpointSlices for Endpoints that a user or another controller writes: workers read only slices. Services with a
-// selector have slices of their own. One slice holds the addresses that have the same ports. Pure.
+// Mirrors hand-written Endpoints to EndpointSlices, because workers read only slices. Services with a selector get
+// their slices from `EndpointSlicePlan`. One slice holds the addresses that have the same ports. No I/O.
 
 import API
 

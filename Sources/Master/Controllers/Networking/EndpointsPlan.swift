@@ -1,4 +1,4 @@
-// The Endpoints object of a service: addresses grouped by the ports that they have, ready and not ready. Pure.
+// Computes the Endpoints object of a Service: its ready and not-ready addresses, grouped by their ports. No I/O.
 
 import API
 

@@ -1,4 +1,4 @@
-// The loops of ServiceCIDRs and IPAddresses. Allocating an address is the API server's work.
+// The controller loops for ServiceCIDRs and IPAddresses. The API server, not a controller, allocates the addresses.
 
 import API
 
@@ -55,7 +55,7 @@ struct ServiceAddressLoops: ControllerArea {
         }
         caches.serviceAddresses.onChange { [services, addresses, caches] key, old, new in
             if new != nil { addresses.enqueue(key) }
-            // An IPAddress that goes although its Service is there comes back.
+            // An IPAddress that is deleted while its Service exists is recreated.
             if let service = old?.service, new?.service != service, caches.services.get(service) != nil {
                 services.enqueue(service)
             }

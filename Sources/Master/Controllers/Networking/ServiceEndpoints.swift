@@ -1,5 +1,5 @@
-// Which pods stand behind a service, and at which of their ports. Endpoints and EndpointSlices are both written from
-// this.
+// Determines which pods back a Service, and on which ports. Both Endpoints and EndpointSlices are built from the
+// result.
 
 import API
 

@@ -1,4 +1,4 @@
-// The loops of Endpoints and EndpointSlices; the key is the service's.
+// The controller loops for Endpoints and EndpointSlices. Their queue key is the Service's key.
 
 import API
 

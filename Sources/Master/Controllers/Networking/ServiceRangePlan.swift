@@ -1,14 +1,14 @@
-// The condition and the finalizer of ServiceCIDRs. One that is being deleted stays until each of its addresses that a
-// Service has also lies in another ServiceCIDR. Pure.
+// Maintains the condition and the finalizer of ServiceCIDRs. A terminating ServiceCIDR stays while a Service uses an
+// address that no other ServiceCIDR covers. No I/O.
 
 import API
 
 enum ServiceRangePlan {
     static let finalizer = "networking.k8s.io/service-cidr-finalizer"
-    /// Between two looks at the addresses of a ServiceCIDR that is being deleted.
+    /// The interval between checks of a terminating ServiceCIDR.
     static let lookAgainMilliseconds: Int64 = 1000
 
-    /// `addresses`: those that Services have.
+    /// `addresses` are the addresses that Services use.
     static func changes(_ object: JSON, others: [JSON], addresses: [IPAddress], now: Int64) -> [Change] {
         guard object.isBeingDeleted else { return keep(object, now) }
         guard object.finalizers.contains(finalizer) else { return [] }

@@ -1,6 +1,6 @@
-// How many nodes may lose their pods now. One node after the other, and slower or not at all in a zone that is mostly
-// unready: then the network or the zone has failed and the pods would find no better place. Kept by the leader from
-// round to round. Pure.
+// The rate limit for evicting pods from unready nodes. Nodes are evicted one at a time, and more slowly or not at all
+// in a zone that is mostly unready: that suggests a network or zone failure, which eviction would not fix. The leader
+// keeps this state between rounds. No I/O.
 
 import API
 

@@ -1,6 +1,6 @@
-// The life of nodes: silent ones become Unknown, conditions become taints, pods on nodes that turn unready stop being
-// ready. Plans for all nodes at once, since what happens to one depends on the state of its zone. Pure: nodes, their
-// silence, the pace and the time in, changes out.
+// The logic of the node lifecycle controller. It marks silent nodes as Unknown, turns conditions into taints, and marks
+// the pods of unready nodes as not ready. It plans for all nodes at once, because the action on one node depends on the
+// health of its zone. No I/O: the time and the heartbeat ages are arguments.
 
 import API
 
@@ -177,7 +177,8 @@ package struct NodeLifecyclePlan: Sendable {
         return pace.grants(node.name, in: node.zoneKey, now: now, options)
     }
 
-    /// The leading master reports about the programs of masters: the kubelet beside them may be down alone.
+    /// Marks the node's pods as not ready, except those that represent a master's components. The leading master
+    /// reports on these, because the kubelet may be down while the master runs.
     private func markPods(_ pods: [PodView]) -> [Change] {
         pods.filter { $0.readyStatus == "True" && !$0.showsMaster }.flatMap { pod -> [Change] in
             let condition: JSON = [

@@ -1,5 +1,5 @@
-// Maps the claims of a token to a user, by the mappings and rules of one issuer, which are compiled once. Pure.
-// Messages are upstream's; they appear in TokenReviews.
+// Maps the claims of an OpenID Connect token to a user, with one issuer's precompiled mappings and validation rules.
+// Error messages match kube-apiserver's, and appear in TokenReviews. No I/O.
 import API
 import CEL
 import Objects

@@ -1,4 +1,4 @@
-// The settings of an outside issuer of tokens (OpenID Connect): an entry of `jwt` in kube-apiserver's
+// The settings of an external token issuer (OpenID Connect): an entry of `jwt` in kube-apiserver's
 // AuthenticationConfiguration, or the equivalent `--oidc-...` flags. Pure.
 import API
 import CEL
@@ -9,7 +9,7 @@ package struct IssuerRules: Sendable {
     let url: String
     /// The URL of the issuer's metadata, if it is not below `url`.
     let discoveryURL: String
-    /// PEM; "": the machine's authorities.
+    /// The CA certificates in PEM; empty means the system's trust store.
     let authority: String
     let audiences: [String]
     let algorithms: Set<SignatureAlgorithm>

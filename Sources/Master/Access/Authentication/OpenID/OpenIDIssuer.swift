@@ -1,6 +1,6 @@
-// The keys of one outside issuer, and the requests that wait for them. Tokens are verified with the known keys. A token
-// with an unknown key starts one fetch, for which all such requests wait; after a failed fetch no request waits for a
-// while. So an issuer that does not answer delays and refuses only its own tokens.
+// Caches the signing keys of one OpenID Connect issuer. A token with an unknown key triggers one fetch, which all such
+// requests wait for. After a failed fetch, requests fail without waiting for a while. So an unreachable issuer affects
+// only its own tokens.
 import API
 import Logging
 import NetPKI

@@ -1,5 +1,5 @@
-// Authenticates tokens of outside issuers: finds the issuer of a token, and caches the users of verified tokens. The
-// issuers can be replaced while requests run.
+// Authenticates tokens of external OpenID Connect issuers: finds the issuer of a token, and caches the users of
+// verified tokens. The issuers can be replaced while requests run.
 import API
 import Logging
 import NIOCore

@@ -1,4 +1,5 @@
-// A binding puts an admission policy into force. It selects the requests and the parameters.
+// The binding of an admission policy, which activates the policy and selects its requests and parameters. This file
+// also has the parts that validating and mutating policies share.
 import API
 import CEL
 import Kinds

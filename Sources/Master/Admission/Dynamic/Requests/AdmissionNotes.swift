@@ -1,4 +1,4 @@
-// Warnings and annotations that admission adds to its verdict.
+// The warnings and audit annotations that admission attaches to a request.
 
 /// Warnings and audit annotations that admission made for one request.
 package struct AdmissionNotes: Sendable, Equatable {

@@ -1,4 +1,4 @@
-// One request as webhooks and policies see it: upstream's AdmissionRequest. Pure.
+// One request as webhooks and policies see it: Kubernetes' AdmissionRequest. No I/O.
 import API
 import Access
 import CEL

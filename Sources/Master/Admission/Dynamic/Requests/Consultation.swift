@@ -1,7 +1,7 @@
-// The values that one write keeps over all rounds of planning: the time, the uid of a new object, and the answers of
-// webhooks. A plan is synchronous and never waits. If it needs an answer that is missing, it records the question and
-// stops with `pause`. `ResourceStore.commit` then calls the webhook, records the answer and plans again. A plan that is
-// repeated because of another write calls a webhook again only if its question has changed.
+// The state that a write keeps across planning rounds: its timestamp, the uid of a new object, and webhook responses.
+// Planning is synchronous. When it needs a response that is missing, it records the call and throws `pause`.
+// `ResourceStore.commit` then calls the webhook, stores the response and plans again. A retry after a conflict calls a
+// webhook again only if the webhook's input has changed.
 import API
 import Access
 import Kinds
@@ -28,7 +28,7 @@ package struct WebhookTarget: Sendable, Hashable {
     }
 }
 
-/// A call of a webhook. Equal questions have equal answers.
+/// A webhook call. Equal calls share one response.
 package struct WebhookQuestion: Sendable, Hashable {
     package var webhook: WebhookTarget
     /// The AdmissionRequest without its uid.
@@ -108,6 +108,6 @@ package final class Consultation: Sendable {
         state.withLock { state in for one in answers { state.answers[one.question] = one.answer } }
     }
 
-    /// Never reaches a client: the write is planned again with the answer.
+    /// An internal error that never reaches a client: the write is planned again with the response.
     static let pause = Status.internalError("a webhook has not been asked yet")
 }

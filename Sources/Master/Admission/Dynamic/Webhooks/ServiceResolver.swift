@@ -1,4 +1,4 @@
-// How webhooks behind Services are found.
+// The protocol that resolves a webhook's Service to an endpoint.
 import API
 import KVCore
 import NetHTTP

@@ -1,5 +1,5 @@
-// Asks admission webhooks: one POST for each question, all at the same time, each with its own time limit. Every
-// outcome becomes an answer; nothing here throws or exceeds the limit.
+// Calls admission webhooks concurrently, one POST per call, each with its own timeout. It never throws: a failure
+// becomes a result too.
 import API
 import KVCore
 import NIOCore

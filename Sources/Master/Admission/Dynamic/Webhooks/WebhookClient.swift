@@ -1,6 +1,6 @@
-// Posts a question to a webhook of admission or conversion, and reads the JSON of its answer. Verifies the server's
-// certificate with the authorities of the configuration, or with the machine's if it names none. Messages follow those
-// of upstream's client.
+// The HTTPS client for admission and conversion webhooks: posts a review and parses the JSON response. Verifies the
+// server's certificate with the configuration's CA bundle, or with the system's trust store if it has none. Messages
+// follow those of upstream's client.
 import API
 import Glibc
 import KVCore
@@ -106,7 +106,7 @@ package final class WebhookClient: Sendable {
     }
 }
 
-/// TLS settings by authorities and server name. Calls share connections only while they use the same object.
+/// Caches TLS settings by CA bundle and server name. Calls share connections only if they use the same settings object.
 private final class TrustShelf: Sendable {
     private struct Key: Hashable {
         var authorities: String?

@@ -1,4 +1,4 @@
-// Counts and times calls of webhooks, under upstream's names.
+// Counters and latency histograms of admission webhook calls, with kube-apiserver's names.
 import API
 import NetHTTP
 

@@ -1,4 +1,4 @@
-// The address of a webhook: as its configuration names it, as messages show it and as requests are sent. Pure.
+// A webhook's URL, in the forms for error messages and for requests. No I/O.
 import API
 import Kinds
 import NetHTTP

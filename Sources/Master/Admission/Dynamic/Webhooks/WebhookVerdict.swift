@@ -1,5 +1,5 @@
-// The checked answer of a webhook. Every answer, whatever its content, becomes a verdict or a failure with upstream's
-// text.
+// Validates an admission webhook's response. Any response, however malformed, becomes a verdict or a failure with
+// kube-apiserver's message.
 import API
 
 /// The reason why a webhook gave no verdict: it was not reached, or its answer is unusable.

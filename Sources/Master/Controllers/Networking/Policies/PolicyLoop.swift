@@ -1,5 +1,5 @@
-// Writes the result of all NetworkPolicies into one ConfigMap for each node. The loop has a single key: a change of one
-// pod can affect every node, and changes that arrive during a run are handled together in the next one.
+// The NetworkPolicy controller: compiles all policies into one ConfigMap for each node. The loop has a single key: a
+// change of one pod can affect every node, and changes that arrive during a run are handled together in the next one.
 
 import API
 

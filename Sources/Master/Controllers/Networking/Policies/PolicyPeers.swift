@@ -6,7 +6,8 @@ import API
 package struct PolicyPod: Sendable, Hashable {
     /// `NetworkedPod.id`; empty for what is no pod.
     package var id: String
-    /// Empty until its node has given it one: then the pod is nobody's peer, and its own rules are known already.
+    /// Empty until the node has assigned one. Until then the pod is not a peer in any rule, but its own rules already
+    /// exist.
     package var address: String
     package var node: String
     package var labels: [String: String]
