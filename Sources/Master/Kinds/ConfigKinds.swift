@@ -1,4 +1,4 @@
-// ConfigMaps and Secrets: data with checked keys, a size limit, immutability on request.
+// Validation of ConfigMaps and Secrets: valid keys, the size limit, and the `immutable` flag.
 import API
 import Objects
 

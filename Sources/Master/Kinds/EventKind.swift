@@ -1,6 +1,5 @@
-// Events. Those of `v1` and `events.k8s.io/v1` are the same stored object with two sets of field names; events of the
-// newer version are checked more strictly. The metadata of an event of the older version is checked only when nothing
-// else is wrong.
+// Validation of Events. `v1` and `events.k8s.io/v1` are the same stored object with different field names, and the
+// newer version is validated more strictly. In `v1`, the metadata is validated only if nothing else is wrong.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// The kinds that configure admission.
+// Registers the admission kinds (webhook configurations, policies and their bindings) in the `KindTable`.
 import API
 
 extension KindTable {

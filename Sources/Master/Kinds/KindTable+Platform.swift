@@ -1,5 +1,5 @@
-// The kinds of storage, networks, limits, certificates, runtimes, flow control and devices: the platform below the
-// workloads.
+// Registers the kinds for storage, networking, limits, certificates, runtimes, flow control and devices in the
+// `KindTable`.
 import API
 
 extension KindTable {

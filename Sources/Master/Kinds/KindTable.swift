@@ -1,4 +1,5 @@
-// The one list of kinds with behaviour of their own. All other kinds get the defaults (`UnknownKind`).
+// The registry that maps each built-in resource to its `KindBehavior`. Kinds without an entry get the defaults
+// (`UnknownKind`).
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// Namespaces: they begin Active with the finalizer `kubernetes`, and are deleted only after `namespaces/finalize` has
-// removed it.
+// Validation and lifecycle rules of Namespaces. A new one is Active and has the finalizer `kubernetes`. It is deleted
+// only after `namespaces/finalize` has removed that finalizer.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// Nodes.
+// Validation and update rules of Nodes, including the check that their pod CIDRs do not overlap.
 import API
 import KVCore
 import Objects
@@ -76,7 +76,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// No two nodes may have one pod address: traffic would go to either of them.
+    /// Rejects a pod CIDR that overlaps another node's, because traffic could then go to either node.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
         let before = NodeRanges.texts(write.old?["spec"])
         let new = NodeRanges.texts(write.object["spec"]).filter { !before.contains($0) }

@@ -1,4 +1,4 @@
-// The ranges of pod addresses that nodes have. Pure.
+// Reads the pod CIDRs of Nodes and finds overlaps between them. No I/O.
 import API
 import KVCore
 import Objects

@@ -1,5 +1,5 @@
-// Roles, ClusterRoles and their bindings. `Escalation` in the module Access decides whether the author may grant
-// these permissions.
+// Validation of Roles, ClusterRoles and their bindings. `Escalation` in the module Access decides whether the author
+// may grant these permissions.
 import API
 import Objects
 

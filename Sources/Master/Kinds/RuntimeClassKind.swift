@@ -1,4 +1,4 @@
-// RuntimeClasses: the handler of the container runtime that runs a pod, its overhead, and the nodes that have it.
+// Validation of RuntimeClasses: the container runtime handler, the pod overhead, and the nodes that support the class.
 import API
 import Objects
 

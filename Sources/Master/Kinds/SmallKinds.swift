@@ -1,4 +1,4 @@
-// Kinds with little behaviour: ServiceAccount, Lease, PriorityClass.
+// Validation and update rules of three small kinds: ServiceAccount, Lease and PriorityClass.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// The controllers' client: objects that the masters store are read and written in this process, those of aggregated
-// servers through this master's own API, which knows the way.
+// The controllers' API client. It accesses built-in and custom resources directly in this process. Resources of
+// aggregated API servers go through this master's HTTP API, which proxies them.
 import API
 import APIClient
 import APIServer

@@ -1,6 +1,6 @@
-// Sends clients away from a master that hears no leader: their connections end gracefully, so that a balancer routes
-// the next ones to a master that can serve them. A master cannot know whether another one has a leader. So it repeats
-// this at growing intervals. If no master has a leader, clients reconnect and get 503.
+// Disconnects clients gracefully from a master that has no leader, so that a load balancer routes them to a master that
+// can serve them. The master cannot know whether another one has a leader, so it repeats this at growing intervals. If
+// no master has a leader, clients reconnect and get 503.
 import KVCore
 import KVReplica
 import Logging

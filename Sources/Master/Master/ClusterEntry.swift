@@ -1,7 +1,6 @@
-// How a master with an empty store founds or joins its cluster. Without a record beside its identity it founds a new
-// cluster together with the others (`Newcomer`). With a record, or when it is told that the cluster exists, it can only
-// join: it asks the members that have data for a new ID, becomes a learner, and is promoted in the place of its earlier
-// ID. Until then it serves nothing.
+// Decides whether a master with an empty store bootstraps a cluster or joins one. Without a `ClusterRecord` it
+// bootstraps together with the other masters (`Newcomer`). If it has a record, or learns that the cluster exists, it
+// asks the members for a new ID, catches up as a learner, and replaces its old ID. It serves nothing until then.
 import KVCore
 import KVReplica
 import Logging

@@ -1,6 +1,6 @@
-// The cluster that an identity directory belongs to, and its members. The file is written when the cluster is founded
-// and after each change of members, and is kept apart from the store: by it a master with an empty store finds that it
-// has lost its disk, and which members to ask. It holds no secret. Masters that share one directory write the same.
+// A file in the `pki` directory that records the cluster's ID and members. It is written at bootstrap and after each
+// membership change. It is separate from the store, so a master with an empty store can tell that it lost its data, and
+// knows which members to ask. It contains no secret.
 import KVReplica
 import NetPKI
 import Raft

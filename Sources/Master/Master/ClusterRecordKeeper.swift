@@ -1,5 +1,5 @@
-// Keeps the record of the cluster beside the identity as the store knows it: also for clusters that were founded,
-// restored or recovered by programs that wrote none.
+// Keeps the `ClusterRecord` file in sync with the store's member list. It also creates the file for clusters that older
+// versions bootstrapped, restored or recovered.
 import KVReplica
 import Logging
 import Raft

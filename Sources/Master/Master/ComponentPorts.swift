@@ -1,6 +1,6 @@
-// The ports on which monitoring expects the controller manager and the scheduler, although they are parts of the master
-// here: their metrics and their health, by the same rights as on the API's port. A port that is taken is reported, and
-// the master does without it.
+// Serves metrics and health on the ports where monitoring expects kube-controller-manager and kube-scheduler, although
+// both run inside the master. Authorization is the same as on the API port. If a port is in use, the master logs that
+// and continues without it.
 import APIServer
 import Logging
 import NIOCore
@@ -53,7 +53,7 @@ struct ComponentService: HTTPService {
     }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        // Upstream's parts tell their health to everybody, too.
+        // As in Kubernetes, health endpoints need no credentials.
         if Self.healthPaths.contains(request.path) { return Self.send(response, 200, "ok") }
         server.permit(request, response) {
             switch request.path {

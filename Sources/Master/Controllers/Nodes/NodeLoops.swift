@@ -1,5 +1,5 @@
-// The loops about nodes: health and taints, eviction, address ranges, and garbage among pods. Health is observed on
-// every master.
+// The node controllers: health and taints, taint-based eviction, pod CIDR allocation, and pod garbage collection. They
+// act only on the leader, but every master observes the heartbeats.
 
 import API
 import Synchronization

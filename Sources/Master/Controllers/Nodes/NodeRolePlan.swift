@@ -1,5 +1,5 @@
-// A node whose machine is a master too gets the label of that role, by which `kubectl get nodes` shows it and selectors
-// find it. A kubelet may not set the label itself. Pure.
+// Labels a node with the role `control-plane` if its machine is also a master. A kubelet may not set that label itself.
+// No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// Evicts pods from nodes with NoExecute taints, when they do not tolerate them or no longer. Deadlines count from the
-// time at which the taint was set, so that a new leader goes on where the old one stopped. Pure.
+// Evicts pods from a node with a NoExecute taint that they do not tolerate, or whose toleration has expired. Deadlines
+// count from when the taint was added, so a leader change does not reset them. No I/O.
 
 import API
 
@@ -46,7 +46,7 @@ enum TaintEvictionPlan {
             // The first toleration that fits counts.
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
             guard let seconds = pod.tolerationSeconds[i] else { continue }
-            // A pod that came after the taint gets its whole time.
+            // For a pod that arrived after the taint, the toleration counts from its arrival.
             let deadline = max(since, pod.placedAt) &+ min(max(0, seconds), 1 << 40) &* 1000
             earliest = min(earliest ?? deadline, deadline)
         }

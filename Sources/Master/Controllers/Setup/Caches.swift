@@ -1,8 +1,9 @@
-// The controllers' caches of the cluster's objects: one shelf per kind, kept up to date on every master.
+// The controllers' shared object caches. There is one `Shelf` (an indexed cache) per kind, kept up to date on every
+// master.
 
 import API
 
-/// The shelves.
+/// One cache per kind.
 package final class Caches: Sendable {
     /// The ConfigMap in each namespace with the cluster's authority.
     static let rootCAName = "kube-root-ca.crt"
@@ -41,7 +42,7 @@ package final class Caches: Sendable {
     package let networkPolicies: Shelf<JSON>
     package let serviceRanges: Shelf<JSON>
     package let serviceAddresses: Shelf<AddressView>
-    /// The ConfigMaps through which nodes learn what policies allow.
+    /// The ConfigMaps that hold each node's compiled NetworkPolicy rules.
     let podFirewalls: Shelf<JSON>
     private let all: [any AnyShelf]
     private let byResource: [GroupVersionResource: any AnyShelf]
@@ -120,8 +121,7 @@ package final class Caches: Sendable {
     func stop() { for shelf in all { shelf.stop() } }
     var copies: [any LocalCopy] { all.map(\.copy) }
 
-    /// Whether the cache shows an expected write. Writes of kinds that have no shelf, or a filtered one, count as
-    /// shown.
+    /// Whether an expected write is visible in the cache. Always true for kinds without a complete cache.
     func isMet(_ expectation: Awaited) -> Bool {
         switch expectation {
         case .revision(let resource, let revision):

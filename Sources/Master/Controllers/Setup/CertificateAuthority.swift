@@ -1,5 +1,5 @@
-// The interface between the controllers and the cluster's certificate authority: keys and X.509 are elsewhere, and
-// the owner of the authority passes closures that read and sign a request.
+// The controllers' interface to the cluster's CA. The controllers have no keys or X.509 code; the master passes in
+// closures that parse and sign a request.
 import API
 
 /// The identity that a signing request asks for.
@@ -31,7 +31,7 @@ package struct CertificateAuthority: Sendable {
         @Sendable (_ request: String, _ signer: String, _ usages: [String], _ seconds: Int64?) async throws -> String
     /// Approve `kubernetes.io/kubelet-serving` too, for a node's own names.
     package var approvesServing: Bool
-    /// The names and addresses under which kubelets may not serve now.
+    /// The names and addresses that no kubelet's serving certificate may contain.
     package var taken: @Sendable () -> TakenNames
     /// The name of the Secret in kube-system that exists when a bootstrap token, given by its ID, is for masters.
     package var masterTicket: @Sendable (_ token: String) -> String
@@ -52,7 +52,7 @@ package struct CertificateAuthority: Sendable {
     }
 }
 
-/// Names and addresses by which clients reach masters and services: no kubelet may serve under them.
+/// The names and addresses of masters and Services. No kubelet's serving certificate may contain them.
 package struct TakenNames: Sendable, Hashable {
     /// `kubernetes.default.svc`, `localhost`, names of masters' hosts.
     package var names: Set<String>

@@ -1,4 +1,4 @@
-// The interface between the controllers and a cloud provider. A provider describes machines and manages load balancers
+// The protocol between the controllers and a cloud provider. A provider describes machines and manages load balancers
 // and routes; it never calls the API server.
 
 import API

@@ -1,5 +1,5 @@
-// The settings of the controllers, with upstream's names and Tern's defaults. The code that reads the flags validates
-// them.
+// The controllers' settings, with kube-controller-manager's flag names and Tern's defaults. The code that parses the
+// flags validates them.
 
 import API
 
@@ -23,7 +23,8 @@ package struct ControllerOptions: Sendable {
     package var authority: CertificateAuthority?
     /// Signs the claims of tokens that Secrets hold; nil: such Secrets are not filled.
     package var signToken: (@Sendable (_ claims: JSON) throws -> String)?
-    /// The first parts of tokens whose keys are trusted: Secrets with others get new tokens; empty: none does.
+    /// The JWT headers of trusted signing keys. A Secret whose token has another header gets a new token. If empty, no
+    /// token is replaced.
     package var tokenHeaders: Set<String> = []
     /// nil: there is no cloud.
     package var cloud: (any CloudProvider)?

@@ -1,4 +1,5 @@
-// The parts that controllers are made with, and their common form.
+// `ControllerSetup`, the shared dependencies from which controllers are built, and `ControllerArea`, the protocol that
+// each group of controllers implements.
 
 import API
 

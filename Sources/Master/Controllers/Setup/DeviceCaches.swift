@@ -1,4 +1,4 @@
-// The controllers' knowledge of claims for devices.
+// The controllers' caches of ResourceClaims and their templates.
 
 import API
 

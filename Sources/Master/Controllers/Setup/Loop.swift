@@ -1,12 +1,12 @@
-// The shell around one controller: a queue of keys, at most a few in work at once, and back-off for failures. It
-// works only while this master leads: at other times it drops keys.
+// The work queue of one controller: deduplicated keys, a limited number of concurrent reconciliations, and back-off
+// after failures. It runs only while this master leads, and drops keys at other times.
 
 import API
 import Synchronization
 
 /// Runs one controller.
 package final class Loop: Sendable {
-    /// Works on one key: plans, performs, and tells what became of it.
+    /// Reconciles one key and returns the outcome.
     package typealias Work = @Sendable (_ key: String, ActingLeader) async -> Performed
 
     private struct State {
@@ -16,7 +16,7 @@ package final class Loop: Sendable {
         /// Raised with every change of leadership: results and timers of an earlier term are ignored.
         var term = 0
         var timers: [String: Int64] = [:]
-        /// Of all terms.
+        /// Queue metrics across all terms.
         var figures = QueueFigures()
 
         mutating func add(_ key: String) { if queue.add(key, at: QueueFigures.now()) { figures.adds += 1 } }
@@ -35,7 +35,7 @@ package final class Loop: Sendable {
     private let work: Work
     private let state = Mutex(State())
 
-    /// `seed` gives all keys: they are looked at when leadership begins. `width` keys are in work at once.
+    /// `seed` lists all keys, which are enqueued when leadership begins. Up to `width` keys are reconciled at once.
     package init(
         _ name: String, _ setup: ControllerSetup, width: Int = 8, seed: @escaping @Sendable () -> [String],
         work: @escaping Work
@@ -111,7 +111,7 @@ package final class Loop: Sendable {
         }
     }
 
-    /// One timer a key: the earliest counts.
+    /// Schedules a key for later. Each key has one timer, and the earliest time wins.
     private func later(_ key: String, _ milliseconds: Int64, _ state: inout State, _ leader: ActingLeader, _ term: Int)
     {
         let due = leader.now() &+ milliseconds

@@ -1,7 +1,7 @@
-// When each node last sent a heartbeat, by this master's own clock: a lease renewed or a status posted. Every master
-// watches, so that a new leader knows at once. Never compares a worker's clock with a master's. Pure.
+// Records when each node last sent a heartbeat (a Lease renewal or a status update). Only this master's clock is used,
+// never a worker's. Every master keeps these records, so a new leader has them at once. No I/O.
 
-/// Signs of life by node.
+/// The last heartbeat of each node.
 package struct NodeHealth: Sendable {
     private struct Sign: Sendable {
         var lease: String
@@ -17,8 +17,8 @@ package struct NodeHealth: Sendable {
 
     package mutating func leadershipBegan(now: Int64) { startedAt = now }
 
-    /// Call it before each use of `silence`. When the last call was at least `late` milliseconds ago, this master was
-    /// held up and may have missed signs of life, so that all nodes get a full grace period.
+    /// Call this before each use of `silence`. If the previous call was at least `late` milliseconds ago, this master
+    /// was stalled and may have missed heartbeats, so all nodes get a new grace period.
     package mutating func look(now: Int64, late: Int64) {
         if let lookedAt, now &- lookedAt >= late { startedAt = now }
         lookedAt = now
@@ -36,7 +36,7 @@ package struct NodeHealth: Sendable {
 
     package mutating func forget(_ node: String) { signs[node] = nil }
 
-    /// Milliseconds since the last sign.
+    /// Milliseconds since the node's last heartbeat.
     package func silence(of node: String, now: Int64) -> Int64 {
         now &- max(signs[node]?.seenAt ?? startedAt, startedAt)
     }

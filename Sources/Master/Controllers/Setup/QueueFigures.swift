@@ -1,4 +1,4 @@
-// The work of a controller's queue, for metrics.
+// Counters and histograms of a controller's work queue, for metrics.
 
 package struct QueueFigures: Sendable {
     /// Upper bounds of waiting times in seconds, as upstream's.
@@ -15,7 +15,7 @@ package struct QueueFigures: Sendable {
 
     private static let start = ContinuousClock.now
 
-    /// Nanoseconds since some time.
+    /// Monotonic nanoseconds.
     static func now() -> Int64 { Int64((ContinuousClock.now - start) / .nanoseconds(1)) }
 
     mutating func waited(_ nanoseconds: Int64) {

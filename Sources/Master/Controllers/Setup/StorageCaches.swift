@@ -2,7 +2,7 @@
 
 import API
 
-/// Shelves of volumes, claims and classes.
+/// Caches of volumes, claims and classes.
 package final class StorageCaches: Sendable {
     let volumes: Shelf<JSON>
     let claims: Shelf<JSON>

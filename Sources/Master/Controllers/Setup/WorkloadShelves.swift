@@ -1,4 +1,4 @@
-// The shelves of batch jobs, stateful sets, disruption budgets and autoscalers.
+// The controllers' caches of Jobs, CronJobs, StatefulSets, PodDisruptionBudgets and autoscalers.
 
 import API
 

@@ -1,4 +1,4 @@
-// The loop that attaches volumes of CSI drivers to nodes, and the changes that enqueue a volume's name.
+// The attach/detach controller for CSI volumes: its loop, and the object changes that enqueue a volume.
 
 import API
 
@@ -28,7 +28,7 @@ struct AttachLoop: ControllerArea {
         if attachments.isEmpty && pods.isEmpty { return Performed() }
         var nodes: [String: JSON] = [:]
         for name in AttachWorld.places(pods, attachments).sorted() {
-            // The node's two lists must be the newest: a write by an old one would fail.
+            // The Node must be current, because an update based on a stale version would fail.
             do throws(StatusError) {
                 nodes[name] = try await leader.client.get(.nodes, namespace: nil, name: name)
             } catch {

@@ -1,5 +1,5 @@
-// To which nodes a volume of a CSI driver is attached: those where pods use it. The driver's own attacher obeys the
-// VolumeAttachments. `AttachedVolume` says how this plan and the kubelets keep out of each other's way. Pure.
+// Decides to which nodes a CSI volume must be attached: those with pods that use it. It writes VolumeAttachments, which
+// the driver's attacher executes. `AttachedVolume` describes how it coordinates with the kubelets. No I/O.
 
 import API
 
@@ -28,7 +28,7 @@ package struct AttachWorld {
 }
 
 package enum AttachPlan {
-    /// A node that has been silent for so long has no pods any more that could write.
+    /// After this long without a heartbeat, a node is assumed to have no pods that could still write.
     static let silentMilliseconds: Int64 = 360_000
 
     package static func changes(_ world: AttachWorld) -> [Change] {
@@ -107,8 +107,8 @@ private struct AttachedOne {
         return .patch(.nodes, Target(node), subresource: "status", .merge, patch)
     }
 
-    /// First the node learns that it no longer has the volume, then the driver may detach it. While the node uses the
-    /// volume nothing happens.
+    /// Detaches in two steps: first removes the volume from the Node's status, then lets the driver detach it. Does
+    /// nothing while the node uses the volume.
     func detach(_ attachment: JSON, _ place: String) -> [Change] {
         var changes: [Change] = []
         if let node = world.nodes[place] {
@@ -122,8 +122,8 @@ private struct AttachedOne {
         return changes
     }
 
-    /// Nothing on the node writes any more: its administrator says so, or it has been silent for long. The master
-    /// itself wrote when the silence began.
+    /// Whether the node can no longer write to the volume: it is marked out of service, or has been silent for too
+    /// long. The start of the silence comes from a master's clock.
     private func isLost(_ node: JSON) -> Bool {
         let taints = node["spec", "taints"]?.elements ?? []
         if taints.contains(where: { $0["key"] == "node.kubernetes.io/out-of-service" }) { return true }
@@ -134,7 +134,7 @@ private struct AttachedOne {
         return world.now &- since >= AttachPlan.silentMilliseconds
     }
 
-    /// Pods on other nodes than the one that has the volume learn who has it.
+    /// Events that tell pods on other nodes where the volume is attached.
     func refusals(_ nodes: Set<String>, _ holders: Set<String>) -> [Change] {
         let pods = users.filter { holders.contains($0.nodeName) }.map(\.name).sorted()
         guard !pods.isEmpty else { return [] }

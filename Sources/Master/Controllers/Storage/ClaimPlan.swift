@@ -1,6 +1,6 @@
-// Binds claims to volumes: to one that is reserved for the claim, else to the best free one, else to one that is made
-// for it. Both sides are written in an order that can be taken up again at any point: the volume first, the claim
-// last. Pure.
+// Binds a PersistentVolumeClaim to a volume: one that is reserved for it, else the best free one, else a newly
+// provisioned one. The volume is written first and the claim last, so an interrupted binding can always be resumed. No
+// I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// Volumes that are made for a claim. Tern makes directories on the disks of nodes; for other provisioners it sets the
-// annotations that they look for, as upstream does. Pure.
+// Dynamic provisioning of volumes. For Tern's own class it creates volumes that are directories on nodes. For external
+// provisioners it sets the annotations that they watch, as Kubernetes does. No I/O.
 
 import API
 
@@ -78,7 +78,7 @@ enum ClaimProvision {
         return [.create(.persistentVolumes, volume), .event(claim, "ProvisioningSucceeded", text)]
     }
 
-    /// The same node each time, another one for each claim.
+    /// Picks a node deterministically: always the same for one claim, but spread across claims.
     private static func anyNode(for claim: JSON, _ nodes: [NodeView]) -> NodeView? {
         guard !nodes.isEmpty else { return nil }
         let hash = claim.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF }
@@ -115,8 +115,7 @@ enum ClaimProvision {
     }
 }
 
-/// Claims that ask for more than they got. A directory has no size of its own, so its volume grows at once; other
-/// volumes are grown by their drivers.
+/// Volume expansion. A directory has no fixed size, so its volume grows at once; CSI drivers expand other volumes.
 enum VolumeGrowth {
     static func changes(_ volume: JSON, _ claim: JSON) -> [Change] {
         let wanted = VolumeMatch.asked(claim)

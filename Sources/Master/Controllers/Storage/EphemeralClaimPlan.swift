@@ -1,4 +1,5 @@
-// Makes the claims that live with a pod (`volumes[].ephemeral`). The pod owns them, so they are deleted with it. Pure.
+// Creates the claims of a pod's generic ephemeral volumes (`volumes[].ephemeral`). The pod owns them, so they are
+// deleted with it. No I/O.
 
 import API
 

@@ -5,8 +5,8 @@ import API
 enum ProtectionPlan {
     static func claim(_ claim: JSON, pods: [PodView]) -> [Change] {
         let isUsed = pods.contains { pod in
-            // Only pods with a node have the volume mounted; one that has ended and waits to be removed does not count
-            // for the claims that live with it.
+            // Only scheduled pods can have the volume mounted. A finished pod that is being deleted does not protect
+            // its own ephemeral claims.
             guard !pod.nodeName.isEmpty else { return false }
             return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.made.contains(claim.name))
         }

@@ -1,4 +1,4 @@
-// The loops of volumes and claims, and the changes that enqueue their keys.
+// The controller loops for PersistentVolumes and their claims, and the object changes that enqueue their keys.
 
 import API
 

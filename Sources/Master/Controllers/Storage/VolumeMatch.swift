@@ -1,5 +1,5 @@
-// Which volume suits a claim: the smallest that offers what the claim asks, on the node that its first pod goes to.
-// Pure.
+// Finds the best PersistentVolume for a claim: the smallest one that satisfies it and is reachable from the node of its
+// first pod. No I/O.
 
 import API
 

@@ -1,4 +1,4 @@
-// The phases of a volume, and what becomes of it when its claim is gone. Pure.
+// Maintains the phase of a PersistentVolume, and reclaims the volume when its claim is deleted. No I/O.
 
 import API
 
@@ -63,10 +63,9 @@ enum VolumePlan {
         return [.updateStatus(.persistentVolumes, changed), .event(volume, warning: true, reason, message)]
     }
 
-    /// First the node removes the directory: its kubelet reads the names of volumes to remove from its Node, and takes
-    /// away those that are gone. An annotation on the volume records that the removal was asked for: without it, a
-    /// volume that is not on the list could as well be one that was never put there. When the node is gone, its disk is
-    /// gone too.
+    /// Deletes a volume after its node has removed the directory. The kubelet reads the volumes to remove from its
+    /// Node, and takes each off the list when it is done. An annotation on the volume records that removal was
+    /// requested; without it, "done" would look like "never requested". If the node is gone, so is its disk.
     private static func remove(_ volume: JSON, from node: JSON?) -> [Change] {
         let target = Target(volume)
         let deletion: Change = .delete(

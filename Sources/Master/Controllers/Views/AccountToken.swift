@@ -1,4 +1,4 @@
-// Secrets with a token of a service account, as the controller keeps them.
+// The controllers' cached view of a service-account token Secret: only the fields that they read.
 import API
 
 /// The fields of such a Secret that the controller reads.

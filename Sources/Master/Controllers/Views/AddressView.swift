@@ -1,4 +1,4 @@
-// The fields of an IPAddress object that the control loops keep: a cluster has one for each Service.
+// The controllers' cached view of an IPAddress object. It keeps few fields, because a cluster has one for each Service.
 
 import API
 

@@ -1,4 +1,4 @@
-// Objects that are deleted by their age.
+// The controllers' cached view of an object that is deleted by age alone.
 import API
 
 /// An object of which only its age counts.

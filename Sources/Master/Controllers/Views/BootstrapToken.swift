@@ -1,4 +1,4 @@
-// Bootstrap tokens, as the controllers keep them.
+// The controllers' cached view of a bootstrap token Secret.
 import API
 
 /// A bootstrap token and its expiration.

@@ -1,5 +1,5 @@
-// The fields of a pod that only the job controller reads: its index, how it ended and when. Only pods of jobs carry
-// them.
+// The cached pod fields that only the Job controller reads: the completion index, and how and when the pod ended. Only
+// pods of Jobs have them.
 
 import API
 

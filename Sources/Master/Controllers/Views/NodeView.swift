@@ -1,4 +1,4 @@
-// The fields of a node and of its lease that the control loops keep.
+// The controllers' cached views of a Node and of its Lease: only the fields that they read.
 
 import API
 
@@ -107,7 +107,7 @@ package final class NodeView: Sendable {
     }
 }
 
-/// The lease by which a kubelet says that it lives.
+/// A kubelet's heartbeat Lease.
 struct LeaseView: Sendable, Hashable {
     var name: String
     var uid: String

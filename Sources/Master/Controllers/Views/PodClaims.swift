@@ -1,11 +1,11 @@
-// The storage claims of a pod.
+// The PersistentVolumeClaims that a pod uses, as the controllers cache them.
 import API
 
 /// The claims that a pod uses.
 package struct PodClaims: Sendable, Hashable {
     /// Claims that the pod names.
     package var named: [String] = []
-    /// Claims that are made for the pod and live with it.
+    /// Claims of the pod's ephemeral volumes.
     package var made: [String] = []
 
     package init(_ tree: JSON) {

@@ -1,4 +1,4 @@
-// A pod's claims for devices.
+// The ResourceClaims that a pod uses, as the controllers cache them.
 import API
 
 /// A pod's entries in `resourceClaims`.

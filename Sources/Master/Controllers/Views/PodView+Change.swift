@@ -1,4 +1,4 @@
-// Pods as the subjects of changes and events.
+// Helpers that let a cached pod be the target of a change or an event.
 import API
 
 extension Target {

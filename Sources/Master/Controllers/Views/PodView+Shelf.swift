@@ -1,4 +1,4 @@
-// The pods that a selector picks, and those of an owner.
+// Queries on the pod cache: pods by selector, and pods by owner.
 import API
 
 extension Shelf where Value == PodView {

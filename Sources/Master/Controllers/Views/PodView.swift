@@ -1,5 +1,5 @@
-// The fields of a pod that the control loops keep: one immutable record, shared by reference by all of them; this is
-// why it is a class. Whole pod trees never stay in a controller's memory.
+// The controllers' cached view of a pod: only the fields that they read. It is an immutable class, so that all
+// controllers share one copy. They never keep whole pod objects in memory.
 
 import API
 
@@ -73,7 +73,7 @@ package final class PodView: Sendable {
     package let job: JobPodView?
     package let claims: PodClaims
     package let deviceClaims: PodDeviceClaims
-    /// When the program that the pod shows was started; nil for pods with containers.
+    /// For a pod that represents a Tern component: when its process started. nil for ordinary pods.
     package let programStart: String?
     /// Whether the container of that program is ready. The node controller changes only the condition Ready.
     package let isProgramReady: Bool
@@ -124,12 +124,12 @@ package final class PodView: Sendable {
 
     package var key: String { "\(namespace)/\(name)" }
 
-    /// Whether it shows a program of a master.
+    /// Whether the pod represents a component of a master.
     var showsMaster: Bool { programStart != nil && labels[ComponentPod.label] == ComponentPod.masterTier }
 
     package var isFinished: Bool { phase == "Succeeded" || phase == "Failed" }
 
-    /// Neither finished nor on its way out.
+    /// Neither finished nor terminating.
     package var isActive: Bool { !isFinished && !isBeingDeleted }
 
     /// Ready for at least `minReadySeconds`.

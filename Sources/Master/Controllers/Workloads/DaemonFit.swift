@@ -1,4 +1,4 @@
-// Which nodes a daemon set's template fits. The template is read once for all nodes.
+// Decides which nodes should run a DaemonSet's pod. The pod template is parsed once for all nodes.
 
 import API
 

@@ -1,4 +1,5 @@
-// The revisions of a daemon set: a ControllerRevision for each template, the highest being the current one. Pure.
+// The revision history of a DaemonSet: one ControllerRevision per pod template, the highest being the current one. No
+// I/O.
 
 import API
 

@@ -1,7 +1,6 @@
-// Daemon sets: one pod on each node that takes it. A pod is bound by node affinity to its node's name and goes through
-// the scheduler. Updates replace old pods within maxUnavailable (or maxSurge); ControllerRevisions keep the history
-// for `kubectl rollout`. Pure: the set, its pods, its revisions, the nodes and the time in, changes out. Each node is
-// judged once, so that the cost grows with the nodes and the pods, not with their product.
+// The DaemonSet controller's logic: one pod on each eligible node. Each pod has a node affinity for its node and is
+// placed by the scheduler. Updates respect maxUnavailable or maxSurge, and ControllerRevisions keep the history for
+// `kubectl rollout`. Each node is evaluated once, so the cost is linear in nodes plus pods. No I/O.
 
 import API
 
@@ -138,8 +137,8 @@ package struct DaemonPlan: Sendable {
         delete(strays.filter { $0.isActive && $0.nodeName.isEmpty }.sorted { $0.key < $1.key })
     }
 
-    /// All but the oldest; while surging, an old and a new pod may stand side by side as long as the old one is ready
-    /// and the new one not available yet.
+    /// The duplicate pods of a node: all but the oldest. During a surge, an old and a new pod may coexist while the old
+    /// one is ready and the new one is not yet available.
     private func doubles(_ alive: [PodView]) -> [PodView] {
         guard alive.count > 1 else { return [] }
         guard surge > 0 else { return Array(alive.dropFirst()) }

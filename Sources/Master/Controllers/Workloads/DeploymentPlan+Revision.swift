@@ -1,4 +1,4 @@
-// The new ReplicaSet of a deployment and the revision numbers by which `kubectl rollout` finds its way.
+// Creates a Deployment's new ReplicaSet, and maintains the revision numbers that `kubectl rollout` uses.
 
 import API
 

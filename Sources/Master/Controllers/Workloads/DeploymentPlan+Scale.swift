@@ -1,5 +1,5 @@
-// How many replicas each ReplicaSet of a deployment has: rolling update, recreation, and proportional scaling in
-// between.
+// Computes the replicas of each ReplicaSet of a Deployment: for rolling updates, for the strategy Recreate, and for
+// proportional scaling during a rollout.
 
 import API
 
@@ -156,7 +156,7 @@ extension DeploymentPlan {
         }
     }
 
-    /// A set's part of what is added or taken away, by its size, within what is left.
+    /// A ReplicaSet's share of the added or removed replicas, in proportion to its size and limited by what remains.
     private func share(of draft: ReplicaSetDraft, _ toAdd: Int64, _ added: Int64) -> Int64 {
         let allowed = toAdd - added
         guard draft.replicas != 0, allowed != 0 else { return 0 }

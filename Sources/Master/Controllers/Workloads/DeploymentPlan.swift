@@ -1,6 +1,6 @@
-// Deployments: which ReplicaSet is the new one, and how many replicas each has now. One round of the plan does what
-// upstream's controller does in one sync; the changes it causes bring the next round. Working copies are changed in
-// place and what differs from the originals at the end becomes the list of changes. Pure.
+// The Deployment controller's logic: finds the new ReplicaSet and decides how many replicas each one has. One run
+// corresponds to one sync of Kubernetes' controller, and its writes trigger the next run. It edits working copies, and
+// returns their differences from the originals as changes. No I/O.
 
 import API
 

@@ -1,6 +1,6 @@
-// ReplicaSets and ReplicationControllers: keep as many pods as asked for. Adoption and release of pods by label,
-// creation and deletion, status. Both kinds are one plan; they differ in names and in how the selector is written.
-// Pure: the object, the pods of its namespace and the time in, changes out.
+// The controller logic of ReplicaSets and ReplicationControllers: adopts and releases pods by label, creates and
+// deletes pods to match `replicas`, and writes the status. The two kinds differ only in names and selector syntax. No
+// I/O: the time is an argument.
 
 import API
 

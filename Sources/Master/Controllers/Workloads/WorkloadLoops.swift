@@ -1,5 +1,5 @@
-// The loops of deployments, replica sets, replication controllers and daemon sets: they read the caches, plan, carry
-// out the plan, and handle names in use and refused pods.
+// The controller loops for Deployments, ReplicaSets, ReplicationControllers and DaemonSets. Each reads the caches,
+// computes a plan and applies it, and handles name collisions and rejected pods.
 
 import API
 

@@ -1,5 +1,5 @@
-// The expressions of policies and webhooks: the variables that they may read, and their evaluation within a budget.
-// Messages are upstream's, since clients see them in refusals.
+// The CEL expressions of admission policies and webhooks: their variables, and their evaluation within a cost budget.
+// Error messages match Kubernetes', because clients see them.
 import API
 import CEL
 

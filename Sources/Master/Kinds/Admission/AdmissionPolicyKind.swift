@@ -1,5 +1,5 @@
-// ValidatingAdmissionPolicies and MutatingAdmissionPolicies: validation with upstream's messages. Every expression must
-// compile; the types of the objects are checked later and only warned of (`PolicyTypeCheck`).
+// Validation of ValidatingAdmissionPolicies and MutatingAdmissionPolicies, with Kubernetes' messages. Every expression
+// must compile. Type errors against the matched objects are found later and only cause warnings (`PolicyTypeCheck`).
 import API
 import CEL
 import Objects

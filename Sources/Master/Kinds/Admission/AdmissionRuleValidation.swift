@@ -1,4 +1,5 @@
-// Checks of what webhook configurations and admission policies share: rules, selectors, match conditions.
+// Validation of the fields that webhook configurations and admission policies share: rules, selectors and match
+// conditions.
 import API
 import CEL
 import Objects
@@ -127,7 +128,7 @@ enum AdmissionRuleValidation {
         }
     }
 
-    /// Names with this end belong to files on the masters.
+    /// Warns about names with a suffix that is reserved for file-based configuration.
     static func warnings(_ object: JSON) -> [String] {
         let end = ".static.k8s.io"
         guard object.name.hasSuffix(end) else { return [] }

@@ -1,4 +1,5 @@
-// Checks the expressions of one admission policy: variables first, since the others may read them.
+// Validates the CEL expressions of one admission policy. Variables come first, because the other expressions may read
+// them.
 import API
 import CEL
 import Objects

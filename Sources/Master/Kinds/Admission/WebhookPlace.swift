@@ -1,4 +1,4 @@
-// Where a webhook is, as its configuration names it.
+// A webhook's `clientConfig`: its URL or Service, and its CA bundle.
 import API
 import NetPKI
 

@@ -1,4 +1,4 @@
-// CronJobs: a schedule, and the template of the jobs that it makes.
+// Validation and update rules of CronJobs.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// Jobs. The server makes the selector: each job finds its pods by its own uid.
+// Validation and update rules of Jobs. The server generates the selector, which matches the Job's pods by its uid.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// A job's policies: which failures count, which successes are enough, when an ending pod is replaced.
+// Validation of a Job's pod failure policy, success policy and pod replacement policy.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// The spec of a job, in a Job or in a CronJob's template. The order of the checks is upstream's.
+// Validation of a Job's spec, in a Job or in a CronJob's template. The checks are in Kubernetes' order.
 import API
 import Objects
 

@@ -1,6 +1,6 @@
-// The default behaviour of a kind, and `StoredKind`: the shape in which our kinds are written. A kind states its names,
-// its scope and what it checks; metadata, status and generation are handled here once. Pure: a behaviour never reads
-// the store except through what it is handed.
+// The default implementations of `KindBehavior`, and `StoredKind`, the simpler protocol that built-in kinds implement.
+// A `StoredKind` declares its scope and its validation; metadata, status and generation are handled here for all kinds.
+// No I/O.
 import API
 import KVCore
 import Objects

@@ -1,4 +1,5 @@
-// The interface of kinds.
+// The protocol through which the API server calls kind-specific logic: preparation, validation, allocation and
+// deletion. It corresponds to a REST strategy in kube-apiserver.
 import API
 import KVCore
 import Objects

@@ -1,5 +1,5 @@
-// CertificateSigningRequests: the requester's identity is stamped by the server and never taken from the client;
-// approval and signing are subresources of their own.
+// Validation and update rules of CertificateSigningRequests. The server sets the requester's identity and never takes
+// it from the client. Approval and signing have their own subresources.
 import API
 import NetPKI
 import Objects

@@ -1,5 +1,5 @@
-// PodCertificateRequests: a kubelet asks a signer for a certificate of one of its pods. The request proves that the
-// kubelet has the key; it never changes afterwards, and neither does the signer's answer.
+// Validation of PodCertificateRequests, with which a kubelet asks a signer for a pod's certificate. The request proves
+// that the kubelet has the key. Neither the request nor the signer's response can change afterwards.
 import API
 import NetPKI
 import Objects

@@ -1,5 +1,5 @@
-// ClusterTrustBundles: the authorities that a signer names for those who check its certificates. Only whole, distinct
-// certificates of authorities are accepted, because pods get the text as it stands here.
+// Validation of ClusterTrustBundles, which publish a signer's CA certificates. Only complete, distinct CA certificates
+// are accepted, because pods receive the text unchanged.
 import API
 import NetPKI
 

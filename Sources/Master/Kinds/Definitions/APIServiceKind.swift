@@ -1,4 +1,4 @@
-// APIServices: which server answers a version of a group. The name is the version and the group.
+// Validation of APIServices, which register the server of an API group version. The name must be `<version>.<group>`.
 import API
 import Objects
 

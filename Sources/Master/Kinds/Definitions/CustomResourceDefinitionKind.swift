@@ -1,5 +1,5 @@
-// CustomResourceDefinitions: the fields that the server sets, the fields that may change, and the reasons to refuse a
-// definition. A loop decides later whether the names are free and the definition is served, and writes its conditions.
+// Validation and update rules of CustomResourceDefinitions. A controller later checks the names for conflicts, and
+// writes the conditions that say whether the CRD is served.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// The behaviour of custom resources: status, scale and validation by their definition, and the rules that all resources
-// share. A value for one request.
+// The `KindBehavior` of custom resources: status, scale and validation according to their CRD, plus the rules common to
+// all resources. One value is created per request.
 import API
 import KVCore
 import Objects

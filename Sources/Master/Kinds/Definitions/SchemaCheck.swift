@@ -1,5 +1,5 @@
-// Validates a schema in a definition, apart from its structure: whether its OpenAPI features are supported, its
-// extensions fit together, and its defaults are valid under their own schema. Every place is visited once.
+// Validates a CRD's schema: its OpenAPI features must be supported, its extensions consistent, and its defaults valid.
+// `SchemaStructure` checks that it is structural. Each schema node is visited once.
 import API
 import Objects
 
@@ -24,7 +24,7 @@ struct SchemaCheck {
         return check.issues.list
     }
 
-    /// Restrictions on a place that follow from the schemas above it.
+    /// Restrictions on a schema node that follow from its ancestors.
     private struct Context {
         var isRoot = false
         var isInsideMetadata = false

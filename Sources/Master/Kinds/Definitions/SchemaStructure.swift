@@ -1,4 +1,4 @@
-// Checks that a schema is structural: every place has a type, and schemas under `allOf`, `anyOf`, `oneOf` or `not` only
+// Checks that a schema is structural: every node has a type, and schemas under `allOf`, `anyOf`, `oneOf` or `not` only
 // restrict values and never add fields. Only a structural schema determines which fields are unknown.
 import API
 import Objects

@@ -1,5 +1,4 @@
-// Validates how a configuration names a webhook: by an https URL, or by a Service with a path. Upstream's messages.
-// Pure.
+// Validates a webhook's `clientConfig`: an https URL, or a Service with a path. Messages match Kubernetes'.
 import API
 
 enum WebhookClientCheck {

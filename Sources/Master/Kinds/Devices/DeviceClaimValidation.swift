@@ -1,4 +1,4 @@
-// A claim for devices: requests, constraints between them, and configuration.
+// Validation of a ResourceClaim's spec: device requests, the constraints between them, and configuration.
 import API
 import CEL
 import Objects

@@ -1,5 +1,5 @@
-// Claims for devices and the classes that they name: ResourceClaim, ResourceClaimTemplate, DeviceClass. The scheduler
-// gives claims their devices.
+// Validation and update rules of ResourceClaim, ResourceClaimTemplate and DeviceClass (dynamic resource allocation).
+// The scheduler allocates the devices.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// ResourceSlices: the devices that a driver offers, on a node or in the whole cluster.
+// Validation of ResourceSlices, in which a driver publishes the devices of a node or of the whole cluster.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// The priority levels and flow schemas that every cluster has, by upstream's names. Two of each are fixed: their specs
-// cannot be changed.
+// The default PriorityLevelConfigurations and FlowSchemas, with Kubernetes' names. Two of each are mandatory, and their
+// specs cannot be changed.
 import API
 
 package enum FlowDefaults {
@@ -7,7 +7,7 @@ package enum FlowDefaults {
     package static let schemas = GroupVersionResource(group, "v1", "flowschemas")
     package static let levels = GroupVersionResource(group, "v1", "prioritylevelconfigurations")
 
-    /// Name, shares, percentage that may be lent, queues, hand.
+    /// Name, shares, lendable percentage, number of queues, and hand size.
     private static let queued: [(String, Int64, Int64, Int64, Int64)] = [
         ("system", 30, 33, 64, 6), ("node-high", 40, 25, 64, 6), ("leader-election", 10, 0, 16, 4),
         ("workload-high", 40, 50, 128, 6), ("workload-low", 100, 90, 128, 6), ("global-default", 20, 50, 128, 6)

@@ -1,4 +1,4 @@
-// FlowSchemas: which requests belong to which priority level. `FlowControl` follows these objects.
+// Validation of FlowSchemas, which assign requests to priority levels. `FlowControl` applies them.
 import API
 import Objects
 
@@ -65,7 +65,7 @@ struct FlowSchemaKind: StoredKind {
         for (i, one) in paths.enumerated() { nonResource(one, at: path["nonResourceRules"][i], &issues) }
     }
 
-    /// A list with `*` or with members of its own, never with both. True when the members are to be looked at.
+    /// Checks that a list contains either `*` or explicit values, not both. Returns true if the values need validation.
     private func list(
         _ rule: JSON, _ member: String, _ shown: String, missing: String, at path: FieldPath, _ issues: inout Issues
     ) -> Bool {

@@ -1,4 +1,5 @@
-// PriorityLevelConfigurations: how many places the requests of a level get, and how they wait.
+// Validation of PriorityLevelConfigurations, which set a priority level's share of the seats and how its requests
+// queue.
 import API
 import Objects
 
@@ -105,7 +106,7 @@ struct PriorityLevelKind: StoredKind {
         return Int(bits.rounded(.up))
     }
 
-    /// Good to the ninth digit.
+    /// Accurate to nine digits.
     private static func log2(_ value: Double) -> Double {
         var mantissa = value.significand
         var result = Double(value.exponent)

@@ -1,5 +1,5 @@
-// LimitRanges: bounds and defaults for the requests of single pods, containers and claims of a namespace. Admission
-// applies them (`LimitRanger`).
+// Validation of LimitRanges, which set bounds and defaults for the resources of a namespace's pods, containers and
+// claims. The admission plugin `LimitRanger` enforces them.
 import API
 import Objects
 

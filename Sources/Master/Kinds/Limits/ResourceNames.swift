@@ -1,4 +1,4 @@
-// Names of resources in quotas and limit ranges.
+// Validation of resource names in ResourceQuotas and LimitRanges.
 import API
 
 extension ResourceValidation {

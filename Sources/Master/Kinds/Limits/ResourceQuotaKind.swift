@@ -1,5 +1,5 @@
-// ResourceQuotas: how much a namespace may hold. The status holds the usage; admission adds to it in the same
-// transaction that creates an object (Admission/Quota).
+// Validation of ResourceQuotas. The status holds the usage, which admission updates in the same transaction that
+// creates an object (see `QuotaLedger`).
 import API
 import Objects
 

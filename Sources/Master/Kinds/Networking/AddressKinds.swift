@@ -1,5 +1,5 @@
-// Kinds that show the addresses of services: ServiceCIDR and IPAddress. The range that services get their addresses
-// from is a setting of the masters; it is shown as the ServiceCIDR `kubernetes`.
+// Validation of ServiceCIDRs and IPAddresses. The masters' configured Service range appears as the ServiceCIDR
+// `kubernetes`.
 import API
 import Objects
 

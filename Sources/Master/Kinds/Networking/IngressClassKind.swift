@@ -1,4 +1,4 @@
-// IngressClasses: which controller carries out which Ingresses.
+// Validation of IngressClasses, which name the controller that implements an Ingress.
 import API
 
 struct IngressClassKind: StoredKind {

@@ -1,5 +1,5 @@
-// Ingresses: which HTTP traffic from outside goes to which service. A program that the cluster runs (an ingress
-// controller) carries them out; the API server stores them.
+// Validation of Ingresses. The API server only stores them; an ingress controller that the user installs routes the
+// traffic.
 import API
 import Objects
 

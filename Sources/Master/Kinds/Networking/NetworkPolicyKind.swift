@@ -1,4 +1,4 @@
-// NetworkPolicies: which traffic pods take and send. A controller and the workers carry them out.
+// Validation of NetworkPolicies. A controller compiles them, and the workers enforce them.
 import API
 import Objects
 

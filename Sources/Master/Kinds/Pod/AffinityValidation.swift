@@ -1,4 +1,4 @@
-// Node affinity, pod affinity and anti-affinity.
+// Validation of a pod's node affinity, pod affinity, anti-affinity and topology spread constraints.
 import API
 import Objects
 

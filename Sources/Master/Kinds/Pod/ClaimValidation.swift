@@ -1,4 +1,4 @@
-// The spec of a claim for storage, as pods carry it for volumes that live with them.
+// Validation of a PersistentVolumeClaim's spec, also used for the claim templates of ephemeral volumes.
 import API
 import Objects
 

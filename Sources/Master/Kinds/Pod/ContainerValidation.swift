@@ -1,5 +1,5 @@
-// The validation of containers, init containers and ephemeral containers: names, images, ports, when they start again.
-// Environment, mounts, probes, resources and security stand in files of their own. Pure; upstream's order of checks.
+// Validation of containers, init containers and ephemeral containers: names, images, ports and restart settings.
+// Environment, mounts, probes, resources and security have their own files. The checks are in Kubernetes' order.
 import API
 import Objects
 

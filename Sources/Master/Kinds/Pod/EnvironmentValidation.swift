@@ -1,4 +1,5 @@
-// A container's environment: variables and where their values come from. The downward fields serve volumes too.
+// Validation of a container's environment variables and their sources. The checks of downward API fields also serve
+// volumes.
 import API
 import Objects
 

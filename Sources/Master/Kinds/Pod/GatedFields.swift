@@ -1,5 +1,5 @@
-// Fields that the API knows and upstream has off by default: a new object loses them, an object that has them keeps
-// them. A field leaves this list when Tern implements it.
+// Drops pod fields whose Kubernetes feature gate is off by default. A new object loses them; an object that already has
+// them keeps them. Remove a field from this list when Tern implements it.
 import API
 
 enum GatedFields {

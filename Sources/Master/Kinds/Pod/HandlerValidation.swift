@@ -1,4 +1,4 @@
-// Probes and lifecycle hooks: exactly one handler each, with valid ports and times.
+// Validation of probes and lifecycle hooks: each has exactly one handler, with valid ports and times.
 import API
 import Objects
 
@@ -28,8 +28,8 @@ struct HandlerValidation {
         guard let signal = lifecycle?["stopSignal"], !signal.isNull else { return }
         switch system {
         case "windows": issues.oneOf(path["stopSignal"], signal, StopSignal.ofWindows)
-        // Upstream demands a name. Here it would keep workloads of the first release, which took them without one, from
-        // making pods.
+        // Kubernetes requires a name here. Tern does not, because earlier versions accepted workloads without one, and
+        // these must still be able to create pods.
         case nil, "linux": issues.oneOf(path["stopSignal"], signal, StopSignal.names.sorted())
         default: return
         }

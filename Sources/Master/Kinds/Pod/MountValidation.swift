@@ -1,4 +1,4 @@
-// Where a container finds the pod's volumes: as folders, or as block devices.
+// Validation of a container's `volumeMounts` and `volumeDevices`.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// Annotations of pods and templates that the server interprets, and the security profiles in old annotations: these
-// must be the same as in the fields that replaced them.
+// Validates the annotations that the server interprets on pods and templates. A security profile in a deprecated
+// annotation must match the field that replaced it.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// Pods: the defaults of a new one, the few fields that an update may change, the grace period of a delete. Binding,
-// which is posted to a subresource, stands in Pod+Binding.swift.
+// Create, update and delete rules of Pods: what the server sets on a new pod, the few fields that an update may change,
+// and the grace period of a deletion. Binding is in `Pod+Binding.swift`.
 import API
 import KVCore
 import Objects

@@ -1,6 +1,6 @@
-// The validation of a pod's spec, as it stands in a Pod or in a template: the order of the checks is upstream's, so
-// that a refusal lists the same causes in the same order. Containers, volumes, probes, affinity and security stand in
-// files of their own. Pure; it sees defaulted objects and never changes them.
+// Validation of a pod's spec, in a Pod or in a template. The checks are in Kubernetes' order, so that an error lists
+// the same causes in the same order. Containers, volumes, probes, affinity and security have their own files. The input
+// is already defaulted and is never modified.
 import API
 import Objects
 
@@ -121,7 +121,7 @@ struct PodSpecValidation {
         }
     }
 
-    /// A pod with users of its own shares no processes with the host.
+    /// A pod with its own user namespace may not share the host's namespaces.
     private func userNamespace(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostUsers"] == false else { return }
         for (member, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")]

@@ -1,6 +1,5 @@
-// The changes that an update of a pod may make: images, the deadline, more tolerations, fewer scheduling gates, and
-// while such gates hold the pod, a narrower choice of nodes. Resizes and changes of the status stand in files of their
-// own.
+// Validates a pod update. It may change images and the deadline, add tolerations and remove scheduling gates. While the
+// pod is gated, it may also narrow the choice of nodes. Resizes and status updates have their own files.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// Warnings about settings of a pod or a template that are accepted but probably not intended, in upstream's words.
-// Pure. Volumes stand in VolumeWarnings.swift.
+// Warnings about pod or template settings that are valid but probably unintended, with Kubernetes' messages. The
+// warnings about volumes are in `VolumeWarnings.swift`.
 import API
 import Objects
 

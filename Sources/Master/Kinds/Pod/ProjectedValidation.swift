@@ -1,4 +1,4 @@
-// Projected volumes: files from several sources in one folder, none at the place of another.
+// Validation of projected volumes, which combine several sources in one directory. No two files may have the same path.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// `pods/resize`: processor and memory of running containers, and nothing else.
+// Validation of the subresource `pods/resize`, which may change only the CPU and memory of containers.
 import API
 import Objects
 

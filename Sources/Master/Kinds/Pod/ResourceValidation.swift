@@ -1,5 +1,5 @@
-// Requests and limits of containers and of pods: names, signs, whole numbers where they must be, requests not above
-// limits, huge pages only beside processor or memory.
+// Validation of resource requests and limits of containers and pods: valid names, no negative amounts, integers where
+// required, requests not above limits, and huge pages only together with CPU or memory.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// When a container starts again: after it has ended (its own policy and rules), and when its resources change.
+// Validation of a container's restart settings: `restartPolicy`, `restartPolicyRules` and `resizePolicy`.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// Security contexts of pods and containers: identities, sysctls, and the profiles that confine processes.
+// Validation of pod and container security contexts: users and groups, sysctls, and security profiles.
 import API
 import Objects
 

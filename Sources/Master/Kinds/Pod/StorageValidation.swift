@@ -1,5 +1,5 @@
-// Volumes for which a pod itself names the storage system. Most checks are plain lists of required members; upstream
-// keeps these volumes in its API although their drivers were removed.
+// Validation of in-tree volume sources that name a storage system directly, such as iSCSI. Most checks are lists of
+// required fields. Kubernetes keeps these sources in its API although their drivers were removed.
 import API
 import Objects
 

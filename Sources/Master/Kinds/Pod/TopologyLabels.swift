@@ -1,4 +1,4 @@
-// The labels that say in which zone and region a pod runs.
+// Copies a node's zone and region labels to a pod.
 import API
 
 package enum TopologyLabels {

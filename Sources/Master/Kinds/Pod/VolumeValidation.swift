@@ -1,5 +1,5 @@
-// The volumes of a pod: unique names, exactly one source each, and the required members of each source. Projected
-// volumes, claims and storage systems stand in files of their own.
+// Validation of a pod's volumes: unique names, exactly one source each, and the required fields of each source.
+// Projected volumes, claims and storage systems have their own files.
 import API
 import Objects
 

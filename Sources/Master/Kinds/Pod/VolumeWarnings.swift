@@ -1,4 +1,4 @@
-// Warnings about volumes: storage systems whose drivers have gone, and files that lie at the same place.
+// Warnings about a pod's volumes: sources whose in-tree driver was removed, and files with overlapping paths.
 import API
 import Objects
 

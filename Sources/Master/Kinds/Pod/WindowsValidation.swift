@@ -1,5 +1,5 @@
-// The operating system that a pod names, the security settings that it then may not have, and the options that only
-// Windows knows. Manifests for mixed clusters carry them; a Linux cluster checks them all the same.
+// Validation of `spec.os`, of the security settings that each OS forbids, and of Windows-only options. Tern has no
+// Windows nodes, but validates these fields because manifests for mixed clusters contain them.
 import API
 import Objects
 

@@ -1,4 +1,5 @@
-// HorizontalPodAutoscalers in both versions. Checked in the form of `autoscaling/v2`, as upstream does.
+// Validation of HorizontalPodAutoscalers. As in Kubernetes, both API versions are validated in the form of
+// `autoscaling/v2`.
 import API
 import Objects
 

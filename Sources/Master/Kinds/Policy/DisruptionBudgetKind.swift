@@ -1,4 +1,4 @@
-// PodDisruptionBudgets: how many pods of a selection may be evicted at a time.
+// Validation of PodDisruptionBudgets, which limit how many of the selected pods may be evicted at a time.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// Endpoints: addresses behind a Service, by hand or by a controller.
+// Validation of Endpoints, the addresses behind a Service.
 import API
 import Objects
 
@@ -12,7 +12,7 @@ struct EndpointsKind: StoredKind {
         }
     }
 
-    /// Subsets that stay as they were are not judged again: older rules let them in.
+    /// Unchanged subsets are not validated again, because older rules may have accepted them.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if new["subsets"] != old["subsets"] { check(new, &issues) }
     }

@@ -1,4 +1,4 @@
-// EndpointSlices: addresses of one family, with their nodes, zones and traffic hints.
+// Validation of EndpointSlices: addresses of one IP family, with their nodes, zones and traffic hints.
 import API
 import Objects
 
@@ -151,7 +151,7 @@ struct EndpointSliceKind: StoredKind {
         return members.contains { new[$0] != old[$0] } || new.labels != old.labels
     }
 
-    /// Endpoints that stay as they were are not judged again: older rules let them in.
+    /// Unchanged endpoints are not validated again, because older rules may have accepted them.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         frame(new, &issues)
         if new["endpoints"] != old["endpoints"] { endpoints(new, &issues) }

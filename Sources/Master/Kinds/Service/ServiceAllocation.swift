@@ -1,7 +1,7 @@
-// Service addresses and node ports: each allocated one is a record of its own in the store, and the transaction that
-// writes the Service is guarded by "this record is absent". So two masters never allocate the same address, and there
-// are no bitmaps to repair. The same transaction writes the address's IPAddress object, which users see. A free address
-// is searched from a place that depends on the Service alone: the search needs neither chance nor a counter.
+// Allocates cluster IPs and node ports. Each allocation is a separate key in the store, and the transaction that writes
+// the Service requires that key to be absent. So two masters never allocate the same address, and there is no bitmap to
+// repair. The same transaction writes the IPAddress object. The search for a free address starts at an offset derived
+// from the Service, so it needs no randomness or counter.
 import API
 import KVCore
 import Objects
@@ -206,7 +206,7 @@ extension ServiceAllocation {
             if let given = ports[i]["nodePort"]?.int, given > 0 {
                 try keepPort(given, transport, held, FieldPath("spec.ports")[i]["nodePort"])
             } else {
-                // One number for both transports of a port, as upstream does for DNS services.
+                // Uses one node port for both protocols of a port, as Kubernetes does, for example for DNS.
                 let twin = ports.first {
                     $0["port"] == ports[i]["port"] && $0["protocol"] != ports[i]["protocol"]
                         && ($0["nodePort"]?.int ?? 0) > 0
@@ -250,7 +250,7 @@ extension ServiceAllocation {
         let start = seed(salt)
         let band = min(max(16, count / 32), 128) < count ? min(max(16, count / 32), 128) : 0
         for step in 0..<count {
-            // First above the band that is left to explicit choices, then the band itself.
+            // Tries the dynamic band first, and then the low band that is meant for explicit choices.
             let offset = step < count - band ? band + (start &+ step) % (count - band) : step - (count - band)
             let port = network.nodePorts.lowerBound + Int64(offset)
             let key = Self.portKey(port, transport)

@@ -1,6 +1,6 @@
-// `clusterIP`, `clusterIPs`, `ipFamilies` and `ipFamilyPolicy` of a Service: four members with one meaning. First the
-// members that a client left out are filled in, then the four are checked together, both as upstream does it. Pure.
-// Nothing passes the check that would make workers use an address that was not allocated.
+// Defaults and validates the four related Service fields `clusterIP`, `clusterIPs`, `ipFamilies` and `ipFamilyPolicy`.
+// As in Kubernetes, omitted fields are filled in first, and then the four are checked together. Nothing may pass that
+// would make workers use an unallocated address. No I/O.
 import API
 
 struct ServiceFamilies {

@@ -1,5 +1,5 @@
-// Services: the members that depend on the type, the allocations that an update keeps, and the addresses and node ports
-// that are allocated in the same transaction (ServiceAllocation.swift). Validation stands in ServiceValidation.swift.
+// Create and update rules of Services: fields that depend on the type, and allocations that an update keeps.
+// `ServiceAllocation.swift` allocates addresses and node ports, and `ServiceValidation.swift` validates.
 import API
 import KVCore
 import Objects

@@ -7,8 +7,8 @@ import Objects
 struct ServiceRanges {
     struct Entry {
         var range: CIDR
-        /// Holds while the ServiceCIDR is as it was read. An address of it is allocated only under this condition: so
-        /// none is taken once the deletion of the ServiceCIDR has begun, through any master.
+        /// A guard that the ServiceCIDR is unchanged since it was read. Every allocation carries it, so no master
+        /// allocates from a range whose deletion has begun.
         var condition: Compare?
 
         /// The first and the last address that a Service may have: neither the network's nor the broadcast address,
@@ -58,7 +58,7 @@ struct ServiceRanges {
 
 /// Finds a free address.
 struct AddressSearch {
-    /// Places of a range that are tried before the taken addresses are listed.
+    /// The number of addresses that are probed before all taken ones are listed.
     static let probesMax: UInt64 = 32
 
     /// Ranges of one family.

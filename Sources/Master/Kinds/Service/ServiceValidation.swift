@@ -1,4 +1,4 @@
-// The validation of Services, in upstream's order. The addresses that are allocated stand in ServiceFamilies.swift.
+// Validation of Services, in Kubernetes' order. Cluster IPs and IP families are checked in `ServiceFamilies.swift`.
 import API
 
 struct ServiceValidation {

@@ -1,5 +1,5 @@
-// Kinds that say how volumes are made: StorageClass and VolumeAttributesClass. The parameters of a class never change,
-// since volumes were made with them.
+// Validation of StorageClasses and VolumeAttributesClasses. A class's parameters are immutable, because existing
+// volumes were created with them.
 import API
 import Objects
 

@@ -1,5 +1,4 @@
-// Kinds in which CSI drivers describe themselves and their volumes: CSIDriver, CSINode, CSIStorageCapacity,
-// VolumeAttachment.
+// Validation of the CSI kinds: CSIDriver, CSINode, CSIStorageCapacity and VolumeAttachment.
 import API
 import Objects
 

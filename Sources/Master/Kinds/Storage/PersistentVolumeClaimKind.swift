@@ -1,5 +1,5 @@
-// PersistentVolumeClaims: requests of pods for storage. A claim's spec stays as it was made, but for the name of its
-// volume, which the binder sets once, its class while it has none, and the size of a bound claim, which may grow.
+// Validation and update rules of PersistentVolumeClaims. The spec is immutable, with three exceptions: the binder sets
+// the volume name once, a missing class may be set, and the size of a bound claim may grow.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// PersistentVolumes: pieces of storage that exist apart from pods. The source of a volume never changes; its status
-// belongs to the binder.
+// Validation and update rules of PersistentVolumes. A volume's source is immutable, and the binding controller writes
+// its status.
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// The spec of a PersistentVolume, also where a VolumeAttachment carries one inline: modes, capacity, exactly one
+// Validation of a PersistentVolume's spec, also inline in a VolumeAttachment: access modes, capacity, and exactly one
 // source.
 import API
 import Objects

@@ -1,6 +1,5 @@
-// Addresses and ranges in Services and endpoints, checked as upstream checks fields that once accepted more forms: a
-// text that two programs could read as different addresses is refused, other unusual forms are accepted with a warning.
-// Pure.
+// Validates IP addresses and CIDRs in Services and endpoints, with Kubernetes' rules for legacy fields. A spelling that
+// programs could interpret differently is rejected; other unusual spellings cause a warning.
 import API
 
 enum AddressRules {

@@ -1,4 +1,4 @@
-// The rules for conditions in the status of newer kinds.
+// Validation of the standard status conditions (`metav1.Condition`) that newer kinds use.
 import API
 import Objects
 

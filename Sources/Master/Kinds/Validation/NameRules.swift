@@ -1,5 +1,5 @@
-// Which rule `metadata.name` of a kind follows, and the few checks of texts that only validation needs.
-// The rules themselves, with upstream's messages, are `Names` of the API module.
+// The naming rule of each kind for `metadata.name`, and a few string checks that only validation needs. `Names` in the
+// API module implements the rules and their messages.
 import API
 
 /// The rule of a kind for `metadata.name`.

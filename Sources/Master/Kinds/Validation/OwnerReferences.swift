@@ -1,5 +1,4 @@
-// `metadata.ownerReferences`: a reference that occurs twice is stored once, with a warning, as upstream does for every
-// kind. Pure.
+// Removes duplicate entries from `metadata.ownerReferences`, with a warning, as Kubernetes does for every kind.
 import API
 import Objects
 

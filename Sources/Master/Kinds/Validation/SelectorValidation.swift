@@ -1,4 +1,4 @@
-// Label selectors inside objects (`matchLabels`, `matchExpressions`): validation.
+// Validation of label selectors inside objects (`matchLabels`, `matchExpressions`).
 import API
 import Objects
 

@@ -1,4 +1,4 @@
-// DaemonSets, and the ControllerRevisions that their history is kept in.
+// Validation of DaemonSets and of the ControllerRevisions that store their history.
 import API
 import Objects
 

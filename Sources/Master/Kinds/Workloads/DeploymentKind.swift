@@ -1,4 +1,4 @@
-// Deployments.
+// Validation and update rules of Deployments.
 import API
 import Objects
 

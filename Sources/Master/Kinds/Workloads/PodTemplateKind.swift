@@ -1,4 +1,4 @@
-// PodTemplates: templates that stand alone.
+// Validation of standalone PodTemplate objects.
 import API
 import Objects
 

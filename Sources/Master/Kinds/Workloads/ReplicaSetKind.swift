@@ -1,4 +1,4 @@
-// ReplicaSets and their elder, ReplicationControllers.
+// Validation of ReplicaSets and ReplicationControllers.
 import API
 import Objects
 

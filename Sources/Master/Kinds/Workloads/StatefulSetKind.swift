@@ -1,4 +1,5 @@
-// StatefulSets. Pods are named after the set, so its name is a DNS label.
+// Validation and update rules of StatefulSets. The name must be a DNS label, because pod host names are derived from
+// it.
 import API
 import Objects
 

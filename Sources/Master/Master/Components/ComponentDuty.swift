@@ -1,5 +1,5 @@
-// The leading master's duty to show the components of all hosts as pods: asks each host for its health, and writes what
-// has changed. Nodes and pods come from the controllers' caches. Everything may be repeated.
+// The leading master's loop that represents every host's components as pods in kube-system. It polls each host's health
+// and writes what has changed. Nodes and pods come from the controllers' caches. Every step is idempotent.
 import API
 import Controllers
 import KVReplica
@@ -106,7 +106,7 @@ final class ComponentDuty: Duty {
         return host
     }
 
-    /// Asked at the same time, since one that is away takes until the time limit.
+    /// Polls the workers concurrently, because an unreachable one takes until the timeout.
     private func workers(_ nodes: [NodeView]) async -> [ComponentHost] {
         await withTaskGroup(of: ComponentHost.self) { group in
             var hosts: [ComponentHost] = []

@@ -1,5 +1,5 @@
-// The components of masters and workers as pods of kube-system, in the form in which kubelets mirror static pods:
-// `kube-apiserver-m1`. Their status is what the program of that host reports. Pure.
+// Builds the pods in kube-system that represent the components of masters and workers, such as `kube-apiserver-m1`.
+// They look like mirror pods, and their status is what the host's `tern` process reports. No I/O.
 import API
 import Controllers
 
@@ -36,7 +36,7 @@ package struct ComponentPods: Sendable {
         case create(JSON)
         /// A pod with its new status.
         case report(JSON)
-        /// Ends a deletion, for which a kubelet would be waited; the pod is created again.
+        /// Completes a deletion that would otherwise wait for a kubelet. The pod is then recreated.
         case remove(name: String, uid: String)
     }
 

@@ -1,4 +1,4 @@
-// The loop of autoscalers: each is looked at every 15 seconds, and when it changes.
+// The HorizontalPodAutoscaler controller. It reconciles each autoscaler every 15 seconds, and when its spec changes.
 
 import API
 import Synchronization
@@ -35,14 +35,14 @@ struct AutoscalerLoops: ControllerArea {
     }
 }
 
-/// The state of an autoscaler between two looks.
+/// The state that is kept between two reconciliations of an autoscaler.
 struct AutoscalerMemory: Sendable {
     var pace = ScalingPace()
     /// Of the pods of its target, as seen last.
     var selector = LabelSelector.nothing
 }
 
-/// One look at one autoscaler.
+/// One reconciliation of one autoscaler.
 private struct AutoscalerRound {
     let autoscaler: JSON
     let caches: Caches

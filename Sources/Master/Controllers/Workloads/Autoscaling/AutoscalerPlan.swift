@@ -1,6 +1,5 @@
-// Autoscalers: the largest size that any metric asks for, within limits and pace. Pure. Input: the autoscaler, its
-// target, the proposal of each metric, and the time. Output: changes. The loop calls `decide`, writes the new size, and
-// calls `finish`.
+// The decision of a HorizontalPodAutoscaler: the largest replica count that any metric proposes, within the replica
+// limits and scaling policies. The loop calls `decide`, writes the new size, and then calls `finish`. No I/O.
 
 import API
 

@@ -1,8 +1,8 @@
-// From the figures of one metric to the number of replicas that it asks for. Pure.
+// Turns the measurements of one autoscaler metric into a proposed replica count and a status entry. No I/O.
 
 import API
 
-/// The figures of a metric.
+/// The measured values of a metric.
 package enum Measurement: Sendable {
     /// By the names of pods.
     case pods([String: PodUsage])

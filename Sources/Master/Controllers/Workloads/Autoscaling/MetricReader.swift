@@ -1,6 +1,5 @@
-// Reads the figures of an autoscaler's metrics: what pods use (`metrics.k8s.io`), and the APIs that adapters serve for
-// other figures (`custom.metrics.k8s.io`, `external.metrics.k8s.io`). An API that is not served, or does not answer,
-// gives a failure for its metrics alone.
+// Fetches an autoscaler's metrics from `metrics.k8s.io` and from the adapters' APIs (`custom.metrics.k8s.io`,
+// `external.metrics.k8s.io`). If one API is unavailable, only the metrics that need it fail.
 
 import API
 
@@ -76,7 +75,7 @@ struct MetricReader: Sendable {
     }
 }
 
-// The figures of adapters.
+// Metrics from adapters.
 extension MetricReader {
     private mutating func podFigures(_ source: MetricSource) async throws(Failure) -> [String: PodUsage] {
         do throws(Failure) {

@@ -1,5 +1,5 @@
-// An entry of an autoscaler's `spec.metrics`: which figures it asks for, its target, and the words in which status,
-// conditions and events name it. Pure. The texts are upstream's, since users and tools match them.
+// One entry of an autoscaler's `spec.metrics`: its source, its target, and its name in status, conditions and events.
+// The texts match Kubernetes', because users and tools match them. No I/O.
 
 import API
 
@@ -36,7 +36,7 @@ package struct MetricSource: Sendable {
         kind.rawValue.prefix(1).lowercased() + kind.rawValue.dropFirst()
     }
 
-    /// Whether the figures are those of the pods' own use of a resource.
+    /// Whether this is a resource metric (CPU or memory) of the pods.
     var isResource: Bool { kind == .resource || kind == .containerResource }
 
     /// Of the resource or the metric.
@@ -58,7 +58,7 @@ package struct MetricSource: Sendable {
         }
     }
 
-    /// The reason of the condition and event when the figures cannot be had.
+    /// The reason in the condition and event when the metric cannot be fetched.
     var failureReason: String { "FailedGet\(kind.rawValue)Metric" }
 }
 

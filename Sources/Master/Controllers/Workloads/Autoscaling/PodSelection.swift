@@ -1,5 +1,5 @@
-// Which pods belong to an autoscaler. Without a selector, or when two autoscalers select the same pods, no size would
-// be right: nothing is scaled then. Pure.
+// Checks an autoscaler's pod selector. If the target has no selector, or two autoscalers select the same pods, the
+// autoscaler must not scale. No I/O.
 
 import API
 

@@ -1,6 +1,6 @@
-// How many replicas a metric asks for: the ratio of what the pods use to what they should use, times the pods that were
-// measured. Pods that are not ready or not measured are counted so that they never turn a growth into a reduction or
-// the reverse. Pure; amounts are thousandths.
+// The autoscaler's formula: current usage divided by target usage, times the number of measured pods. Unready and
+// unmeasured pods are counted conservatively, so that they never reverse the direction of scaling. Amounts are in
+// thousandths. No I/O.
 
 import API
 
@@ -101,7 +101,7 @@ package struct ReplicaCalculator: Sendable {
         return ReplicaProposal(replicas: replicas, amount: first)
     }
 
-    /// For a figure that all pods cause together, with a target for the whole: the ready pods share it.
+    /// For a metric of all pods together with a total target. The ready pods share the value.
     package func total(_ usage: Int64, target: Int64) throws(Failure) -> ReplicaProposal {
         let ratio = Double(usage) / Double(target)
         if isWithin(ratio) { return ReplicaProposal(replicas: current, amount: usage) }
@@ -113,7 +113,7 @@ package struct ReplicaCalculator: Sendable {
         return ReplicaProposal(replicas: replicas(ratio, ready), amount: usage)
     }
 
-    /// For such a figure with a target for each pod. `running`: the pods that exist.
+    /// For a metric of all pods together with a per-pod target. `running` is the number of existing pods.
     package func share(of usage: Int64, running: Int64, target: Int64) -> ReplicaProposal {
         guard running > 0 else {
             return ReplicaProposal(replicas: replicas(Double(usage) / Double(target), 1), amount: usage)
@@ -131,7 +131,7 @@ package struct ReplicaCalculator: Sendable {
     }
 
     private func replicas(_ ratio: Double, _ count: Int) -> Int64 {
-        // Figures of other servers may be negative.
+        // Values from adapters may be negative.
         let wanted = (ratio * Double(count)).rounded(.up)
         return wanted > 0 ? Int64(min(wanted, Double(Int32.max))) : 0
     }

@@ -1,5 +1,5 @@
-// How fast an autoscaler may follow its metrics: stabilisation over the recommendations of the last minutes, and
-// policies that limit the change in a period. A value; the loop keeps one for each autoscaler while this master leads.
+// Implements an autoscaler's `behavior`: stabilization windows over recent recommendations, and policies that limit the
+// change per period. The leading master keeps one such value per autoscaler.
 
 import API
 
@@ -26,7 +26,7 @@ package struct ScalingPace: Sendable {
 
     package init() {}
 
-    /// The size there is counts as the first recommendation, so that a new leader does not scale down at once.
+    /// Records the current size as the first recommendation, so that a new leader does not scale down at once.
     mutating func begin(_ current: Int64, now: Int64) {
         if recommendations.isEmpty { recommendations = [Moment(time: now, amount: current)] }
     }

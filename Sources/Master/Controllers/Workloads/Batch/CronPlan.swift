@@ -1,6 +1,5 @@
-// Cron jobs: make a job each time that the schedule says so. The job's name follows from the cron job and the time it
-// was due, so that no time gives two jobs, whichever master makes them. Pure: the cron job, its jobs, the time zones
-// and the time in, changes out.
+// The CronJob controller's logic: creates a Job for each scheduled time. The Job's name is derived from the CronJob and
+// that time, so a leader change cannot create a duplicate. No I/O: the time is an argument.
 
 import API
 

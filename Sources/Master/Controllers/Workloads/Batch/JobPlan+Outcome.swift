@@ -1,4 +1,4 @@
-// Whether a job has failed or succeeded, in the order that upstream judges: what the status says already, the pod
+// Decides whether a Job has failed or succeeded. The checks are in Kubernetes' order: the existing status, the pod
 // failure policy, limits and deadline, failed indexes, the success policy.
 
 import API

@@ -1,4 +1,4 @@
-// The pods that a job has now: as many as run side by side, none before the back-off after a failure has passed.
+// Creates and deletes a Job's pods to match its parallelism. After a failure, new pods wait for the back-off.
 
 import API
 

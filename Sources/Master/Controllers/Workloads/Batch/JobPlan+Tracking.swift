@@ -1,4 +1,5 @@
-// Counts pods that ended in three steps: name them in the status, remove their finalizers, then raise the counts.
+// Counts a Job's finished pods exactly once, in three steps: list them in the status, remove their finalizers, then
+// increase the counters.
 
 import API
 

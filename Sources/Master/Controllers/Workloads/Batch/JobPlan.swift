@@ -1,7 +1,7 @@
-// Jobs: run pods until enough of them succeeded, or too many failed. Each pod carries a finalizer until the job's
-// status has counted it. The status first names the pods that ended (`uncountedTerminatedPods`), then their finalizers
-// go, then the counts grow: whichever write is the last one of a master that dies, the next master goes on without
-// counting a pod twice or losing one. Pure: the job, its pods and the time in, changes out.
+// The Job controller's logic: runs pods until enough have succeeded or too many have failed. Each pod has a finalizer
+// until the Job's status has counted it. Finished pods are first listed in `uncountedTerminatedPods`, then lose their
+// finalizers, and then the counters increase. So if the leader dies at any point, the next one neither loses a pod nor
+// counts it twice. No I/O: the time is an argument.
 
 import API
 

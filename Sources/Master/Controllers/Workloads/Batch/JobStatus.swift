@@ -1,5 +1,5 @@
-// The status of a job while a plan changes it. Counts grow only together with the lists of pods that are not counted
-// yet, so that a controller that dies between two writes leaves a status with which the next one can go on.
+// A mutable copy of a Job's status, used during planning. Counters change only together with the lists of uncounted
+// pods, so the status stays consistent if the leader dies between two writes.
 
 import API
 

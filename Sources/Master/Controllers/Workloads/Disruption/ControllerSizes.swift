@@ -1,4 +1,5 @@
-// The sizes of the controllers of pods: built-in ones from the caches, all others through their `scale` subresource.
+// Finds the desired replica counts of the controllers that own a disruption budget's pods: from the caches for built-in
+// kinds, and through the `scale` subresource for others.
 
 import API
 

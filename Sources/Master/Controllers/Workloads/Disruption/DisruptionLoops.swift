@@ -1,4 +1,4 @@
-// The loop of disruption budgets.
+// The PodDisruptionBudget controller: its loop, and the object changes that enqueue a budget.
 
 import API
 

@@ -1,5 +1,5 @@
-// Disruption budgets: how many pods of a selection are healthy, how many should be, and so how many may be evicted now.
-// Pure: the budget, its pods, the sizes of their controllers and the time in, changes out.
+// Computes a PodDisruptionBudget's status: how many selected pods are healthy, how many must be, and so how many may be
+// evicted now. No I/O: the time is an argument.
 
 import API
 

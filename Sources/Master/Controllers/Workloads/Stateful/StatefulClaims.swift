@@ -1,5 +1,6 @@
-// The claims for storage that a stateful set's pods use: their names, and who owns them. The retention policy is kept
-// by owner references: a claim is deleted with its owner, which is the set or a pod that a scale-down removes. Pure.
+// The PersistentVolumeClaims of a StatefulSet's pods: their names and owners. The retention policy is implemented with
+// owner references: a claim is owned by the StatefulSet, or by a pod that a scale-down removes, and is deleted with its
+// owner. No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
-// The revisions of a stateful set: one ControllerRevision a template. Pods are updated to the last one; the current one
-// is the revision that they had before the update began. Pure.
+// The revision history of a StatefulSet: one ControllerRevision per pod template. Pods are updated to the latest
+// revision; the "current" revision is the one that they had before the update began. No I/O.
 
 import API
 

@@ -1,4 +1,4 @@
-// The loop of stateful sets.
+// The StatefulSet controller: its loop, and the object changes that enqueue a StatefulSet.
 
 import API
 

@@ -1,4 +1,4 @@
-// The status of a stateful set: how many pods there are, up, and of which revision.
+// Computes a StatefulSet's status: how many pods exist, how many are ready, and how many have each revision.
 
 import API
 

@@ -1,6 +1,6 @@
-// Stateful sets: pods with a number each, which keeps their name and their storage. In order (one after the other, each
-// ready before the next) or in parallel. Pure: the set, its pods, revisions and claims and the time in, changes out.
-// The cost grows with the pods there are, not with the number that is asked for.
+// The StatefulSet controller's logic. Each pod has an ordinal, which gives it a stable name and storage. Pods start in
+// order, each ready before the next, or in parallel. The cost depends on the existing pods, not on the requested
+// number. No I/O: the time is an argument.
 
 import API
 
