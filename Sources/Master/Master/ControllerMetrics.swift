@@ -1,4 +1,4 @@
-// Keeps the controllers' counts for `/metrics`.
+// Exposes the controllers' counters and work queue metrics on `/metrics`.
 import Controllers
 import NetHTTP
 

@@ -1,4 +1,4 @@
-// Everything that the leading master does, in one list, and how each duty is made from the parts of a master.
+// Builds each duty (work that only the leading master does) from the master's components.
 import API
 import APIServer
 import Controllers

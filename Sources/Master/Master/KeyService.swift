@@ -1,6 +1,6 @@
-// A master's part in the replacement of keys: it tells which keys it uses, and takes the files of the master on which
-// the operator runs the command. It uses them after its next start. It must never take files that would cut it off from
-// the masters that run.
+// A master's endpoint for key rotation. It reports which keys the master uses, and accepts new key files from the
+// master on which the operator runs `tern keys`. The files take effect at the next start. It must never accept files
+// that would cut this master off from the others.
 import API
 import NIOCore
 import NetPKI
@@ -8,7 +8,7 @@ import Operations
 
 package struct KeyService: Sendable {
     package static let path = "/tern/keys"
-    /// The user that may send files: only who has an identity directory can make its certificate.
+    /// The user that may send files. Its certificate can be issued only with the `pki` directory.
     package static let sender = "system:tern-keys"
 
     private let directory: String

@@ -1,6 +1,6 @@
-// Where no kubelet can be. A node reports the place of its kubelet itself, and masters call it with rights of their own.
-// A node that named a master, directly or through a load balancer or a Service, would lend these rights to everybody
-// who may ask for the node. Pure.
+// The addresses and ports that a Node may not report for its kubelet. Masters call kubelets with their own privileged
+// certificate. If a Node pointed to a master (directly, or through a load balancer or Service), anyone with access to
+// that Node could use those privileges. No I/O.
 import API
 
 package struct KubeletPlaces: Sendable {

@@ -1,5 +1,5 @@
-// One master: the replica, the API server over it, and the loops that run only on the leader. Starts the replica first
-// and stops it last. A leader hands leadership over before it closes its listeners.
+// Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
+// The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
 import API
 import APIClient
 import APIServer

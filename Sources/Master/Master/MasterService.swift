@@ -1,7 +1,6 @@
-// The paths that a master serves beside the API: its view of the replicated store, for `tern status` and for members'
-// commands. For those who have a right to the path (RBAC, `nonResourceURLs`), except for the authority's certificate,
-// which is no secret and which a joining node compares with the hash that it was given. Everything else goes to the API
-// server.
+// A master's own HTTP endpoints under `/tern/`, such as the store's status for `tern status` and the member commands.
+// They need RBAC permission for the path (`nonResourceURLs`). The exception is the CA certificate, which a joining node
+// verifies against its hash. All other requests go to the API server.
 import API
 import APIServer
 import Access
@@ -65,8 +64,8 @@ struct MasterService: HTTPService {
         server.permit(request, response) { serve(request, response) }
     }
 
-    /// Whether a master asks for what masters tell each other. It needs no role: a leader of an earlier version would
-    /// not have made it.
+    /// Whether this is a master-to-master request. It needs no RBAC role, because a leader of an older version would
+    /// not have created one.
     private static func isOfMaster(_ request: HTTPRequest) -> Bool {
         guard request.method == "GET", let master = request.clientCertificate, master.isUser else { return false }
         return switch master.commonName {
@@ -111,7 +110,7 @@ struct MasterService: HTTPService {
         return keyCheck.problem
     }
 
-    /// Masters that only learn yet are left out.
+    /// Masters that are still learners are left out.
     private var settings: ClusterSettings {
         var settings = configuration.clusterSettings
         settings.masters = replica.status.members.filter { $0.role == .voter && !$0.isWitness }

@@ -1,4 +1,4 @@
-// Keeps the scheduler's measures for `/metrics`, under upstream's names.
+// Exposes the scheduler's metrics on `/metrics`, with kube-scheduler's names.
 import NetHTTP
 import Scheduler
 

@@ -1,6 +1,6 @@
-// The certificate that a master's API shows, with every name by which clients reach it. The names of all masters
-// together stand in the cluster: each master looks for them in its own copy of the store, and shows a new certificate
-// when they change. While the store cannot be read, the certificate stays as it is.
+// The API server's TLS certificate, with every name by which clients reach the master. The names that all masters share
+// are in a ConfigMap. Each master reads it from its local store, and reissues its certificate when the names change.
+// While the store is unreadable, the certificate stays unchanged.
 import API
 import APIServer
 import Logging

@@ -1,5 +1,5 @@
-// The cluster's certificate authority as the certificate controllers see it: requests and certificates as base64 of
-// PEM.
+// Implements the controllers' `CertificateAuthority` interface with the cluster's CA. Requests and certificates are
+// base64-encoded PEM.
 import API
 import Controllers
 import NetPKI

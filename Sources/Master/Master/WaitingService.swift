@@ -1,5 +1,5 @@
-// The answers of a master that has not joined its cluster yet: it is alive, it is not ready and says why, and it
-// refuses everything else for now. An empty store must not look like an empty cluster.
+// The HTTP responses of a master that has not joined its cluster yet. It reports that it is alive but not ready, with
+// the reason, and refuses all other requests: an empty store must not look like an empty cluster.
 import APIServer
 import NIOCore
 import NetHTTP

@@ -37,10 +37,10 @@ package struct AddressChoice: Sendable {
         return found?.address ?? (usable.count == 1 ? usable[0].address : nil)
     }
 
-    /// The address of a node that others know by `known`, which was on `interface`. It keeps that address while the
-    /// machine has it, unless only another one is in the network of the master `other`. `isSure`: the address is in this
-    /// network or on the same interface. Others lead to other machines too, but perhaps not to those of the cluster.
-    /// nil: no address leads to other machines now; one of containers on this machine never does.
+    /// Chooses a node's address again after the machine's addresses have changed. `known` is the current address, which
+    /// was on `interface`. The node keeps it while the machine has it, unless only another address is in the network of
+    /// the master `other`. `isSure` says that the result is in that network or on the same interface, so the cluster
+    /// can probably reach it. nil if no address can reach other machines; addresses of local containers never count.
     package func next(
         after known: IPAddress?, on interface: String?, towards other: IPAddress?
     ) -> (address: IPAddress, isSure: Bool)? {

@@ -1,4 +1,4 @@
-// The names of backups. Their order is the order in time, and no other files have such names. Pure.
+// The file names of backups. They sort chronologically, and no other file matches their pattern. No I/O.
 import API
 
 package struct BackupName: Hashable, Sendable {

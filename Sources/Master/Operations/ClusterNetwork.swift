@@ -1,5 +1,5 @@
-// The address ranges of a cluster as the flags of `tern master` name them, checked together: one range, or one for each
-// address family, of which the first is the primary one. The messages are upstream's where it has the same rule. Pure.
+// Validates the cluster's address ranges from the flags of `tern master`. Each flag has one range, or one per IP family
+// with the primary one first. Messages match Kubernetes' where it has the same rule. No I/O.
 import API
 
 /// Ranges that no cluster can have.
@@ -8,7 +8,7 @@ package struct ClusterNetworkError: Error, Sendable, Hashable, CustomStringConve
 }
 
 package struct ClusterNetwork: Hashable, Sendable {
-    /// The place of the DNS service in the range of Services, unless a flag names another one.
+    /// The default offset of the DNS Service's address in the Service range.
     private static let dnsOffset: UInt64 = 10
 
     package let services: [CIDR]

@@ -1,5 +1,5 @@
-// The command that somebody meant who typed one that does not exist: a part of its name, a slip, or the habit of
-// another program. Pure.
+// Suggests a command when the user types an unknown one: by part of its name, by edit distance, or as the equivalent of
+// a kubeadm, k3s or docker command. No I/O.
 
 package enum CommandHint {
     private static let slipsMax = 2
@@ -22,7 +22,7 @@ package enum CommandHint {
         return (part ?? near.flatMap { $0.slips <= slipsMax ? $0.name : nil }).map { "tern \($0)" }
     }
 
-    /// Letters to insert, remove or replace.
+    /// The edit distance: letters to insert, remove or replace.
     private static func slips(_ one: String, _ other: String) -> Int {
         let other = Array(other)
         var row = Array(0...other.count)

@@ -1,6 +1,6 @@
-// The names and addresses by which clients reach the masters beside the masters' own: those of a load balancer, a DNS
-// record, a router that translates addresses. The cluster keeps them in a ConfigMap, and every master has them in its
-// certificate. The rules for them are kubeadm's. Pure.
+// The control-plane endpoint and the extra certificate names (SANs) of the masters, such as those of a load balancer, a
+// DNS record or a NAT router. They are stored in a ConfigMap and appear in every master's certificate. Validation
+// follows kubeadm's rules. No I/O.
 import API
 
 /// The reason why a name was refused.
@@ -14,7 +14,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private static let endpointMember = "controlPlaneEndpoint"
     private static let furtherMember = "certSANs"
     private static let usualPort = 6443
-    /// Clients refuse a certificate that is too long: then nobody could reach the API to correct the names.
+    /// The most extra names. Clients reject an oversized certificate, which would lock everyone out of the API.
     package static let furtherMax = 100
 
     /// `host:port` of all masters together; nil: each is reached by its own address.

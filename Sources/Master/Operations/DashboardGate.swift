@@ -1,7 +1,7 @@
-// Decides which requests `tern dashboard` forwards with the user's credentials. Its port is open to every program of
-// the machine and to every page in the user's browser: only a browser that was given the key gets through, and only to
-// the paths that the page reads. Never to anything that writes, to Secrets, or to a proxied pod, whose scripts would
-// run as the page. Pure.
+// The access filter of `tern dashboard`, which forwards requests with the user's credentials. Any local program or web
+// page can reach its port, so only a browser with the secret key passes, and only to the paths that the dashboard
+// reads. It never forwards writes, requests for Secrets, or pod proxies, whose scripts would run in the dashboard's
+// origin. No I/O.
 import API
 
 package struct DashboardGate: Sendable {

@@ -202,7 +202,7 @@ package enum Diagnosis {
 
     // MARK: - Nodes and pods
 
-    /// The masters have not heard of the node for too long.
+    /// Whether the node has sent no heartbeat for too long.
     package static func isSilent(_ node: JSON) -> Bool {
         (node["status", "conditions"]?.elements ?? []).contains {
             $0["type"]?.string == "Ready" && $0["status"]?.string == "Unknown"

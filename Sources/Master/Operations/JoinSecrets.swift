@@ -1,5 +1,5 @@
-// The secrets of `tern join` and `tern worker`: given as arguments, which every user of the machine can see, or read
-// from files and standard input. Pure: the caller reads.
+// Resolves the secrets of `tern join` and `tern worker`. They come from arguments (visible to every user of the
+// machine), from files or from standard input. The caller does the reading.
 
 /// Why the secrets cannot be used.
 package struct JoinSecretError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,5 +1,5 @@
-// How far the replacement of one of the cluster's keys is, as a master or an identity directory has it: the key that
-// signs, and all that are trusted. Fingerprints only, no secret. Pure.
+// The rotation state of one cluster key, as seen by a master or in a `pki` directory: which key signs, and which keys
+// are trusted. It holds only fingerprints, no secrets.
 import API
 
 /// The keys of a cluster that can be replaced.

@@ -1,5 +1,5 @@
-// The reasons why the replacement of a key has to wait: masters that do not use the identity's present files yet, and
-// nodes that follow with a delay. Pure.
+// Decides whether a key rotation can take its next step. It must wait for masters that do not use the current key files
+// yet, and for nodes that have not caught up. No I/O.
 import API
 
 package struct KeyPlan: Sendable {

@@ -1,5 +1,5 @@
-// The ports of a machine that the other machines of its cluster use, the commands that open them in a firewall, and what
-// `tern doctor` says about a port that it does not reach. Pure.
+// The ports that a machine must open to its cluster, the firewall commands that open them, and the messages of
+// `tern doctor` for an unreachable port. No I/O.
 import API
 
 package struct MachinePorts: Hashable, Sendable {
@@ -22,7 +22,7 @@ package struct MachinePorts: Hashable, Sendable {
 
     private static let tunnel = "8472/udp"
 
-    /// The ports whose number stands nowhere in a firewall's list of rules. Other rules may still let them in.
+    /// The ports that do not appear in a firewall's rule list. A broader rule may still allow them.
     package func unnamed(in rules: String) -> MachinePorts {
         let numbers = Set(rules.split { !$0.isNumber })
         return MachinePorts(ports.filter { !numbers.contains($0.prefix(while: \.isNumber)) })

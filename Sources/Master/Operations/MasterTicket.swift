@@ -1,5 +1,5 @@
-// The API objects for a master that will join: the encrypted identity, and the permission of one token to read it. The
-// token's Secret owns them, so that they are deleted when the token expires. Pure.
+// The API objects that let a new master join: a Secret with the cluster's encrypted CAs and keys, and the permission
+// for one join token to read it. The token's Secret owns them, so they are deleted when the token expires. No I/O.
 import API
 
 package enum MasterTicket {

@@ -1,5 +1,5 @@
-// A deleted object in a form that can be created again: without the fields that the API server and controllers wrote,
-// and without references to objects that no longer exist. Pure.
+// Prepares a deleted object for `tern undelete`: strips the fields that the API server and controllers wrote, and
+// references to objects that no longer exist. No I/O.
 import API
 
 package struct PastObject: Hashable, Sendable {

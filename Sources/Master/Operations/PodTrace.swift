@@ -1,6 +1,6 @@
-// The creation of one pod as a list of steps with times: client, API server, store, scheduler, kubelet, sandbox,
-// network, image, container, status. Put together from the journals of the masters, the kubelet's record, the pod
-// itself and its events. Steps that a restarted process lost come from the object, to the second. Pure.
+// Builds the timeline of a pod's creation for `tern trace pod`: client, API server, store, scheduler, kubelet, sandbox,
+// network, image, container, status. The sources are the masters' journals, the kubelet's record, the pod and its
+// events. Steps that were lost in a restart come from the pod object, with one-second precision. No I/O.
 import API
 
 package struct PodTrace: Sendable {

@@ -1,4 +1,4 @@
-// The answer of a master about a pod's creation as the lines that `tern trace pod` prints. Pure.
+// Formats a pod's creation timeline as the table that `tern trace pod` prints. No I/O.
 import API
 
 package enum PodTraceTable {
@@ -39,7 +39,7 @@ package enum PodTraceTable {
         return ["", "trouble: \(clean(trouble))"] + (remedy.isEmpty ? [] : ["      -> \(clean(remedy))"])
     }
 
-    /// Texts of users reach a terminal without control characters.
+    /// Removes control characters from user-supplied text before it reaches a terminal.
     private static func clean(_ text: String) -> String {
         String(
             String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))

@@ -1,5 +1,5 @@
-// Finds why a pod does not run or is not ready, and the command that helps: from its status, its events and its node.
-// `tern trace pod`, the dashboard and `tern doctor` say the same. Pure; texts of users are passed on as they are.
+// Diagnoses why a pod is not running or not ready, from its status, events and node, and suggests a command.
+// `tern trace pod`, the dashboard and `tern doctor` share it. User-supplied text is passed on unchanged. No I/O.
 import API
 
 package struct PodTrouble: Sendable {

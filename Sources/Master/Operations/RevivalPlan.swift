@@ -1,5 +1,5 @@
-// The objects that `tern undelete` creates: those that are missing now and that no controller creates by itself, in an
-// order in which owners come first. Pure; the shell creates one after the other.
+// Plans `tern undelete`: selects the objects that are missing now and that no controller will recreate, and orders them
+// so that owners come first. The command then creates them one by one. No I/O.
 import API
 
 package struct RevivalPlan: Sendable {

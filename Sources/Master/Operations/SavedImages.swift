@@ -1,5 +1,4 @@
-// The names that an archive of images gives itself, whatever program wrote it: `docker save`, `podman save`, `buildx`,
-// `skopeo`. Pure.
+// Reads the image names from an image archive of `docker save`, `podman save`, `buildx` or `skopeo`. No I/O.
 import API
 
 package enum SavedImages {

@@ -1,5 +1,5 @@
-// The cluster's identity on its way to a new master: the files of the identity directory, encrypted with a key that
-// only the operator's command contains. The API stores the result. A reader of the store cannot decrypt it. Pure.
+// Encrypts the cluster's CAs and keys for transfer to a new master. The result is stored in the API, and only the join
+// command contains the key, so a reader of the store cannot decrypt it. No I/O.
 import API
 import Crypto
 import FoundationEssentials

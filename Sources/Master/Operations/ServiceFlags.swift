@@ -1,5 +1,6 @@
-// The environment file of a service of this machine: one line with the flags that `tern init` and `tern join` write,
-// and the operator's own lines, which they keep. systemd and sh read it. Pure.
+// Reads and writes the environment file of a Tern service, such as `/etc/tern/master.env`. One line holds the flags
+// that `tern init` and `tern join` write; the operator's own lines are preserved. Both systemd and sh must be able to
+// read it. No I/O.
 
 /// A value that systemd or a shell would change.
 package struct ServiceFlagError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,5 +1,5 @@
-// The settings file of a service, read as systemd reads an `EnvironmentFile=` (systemd.exec(5)): blanks around names and
-// values, both kinds of quotes, continued lines and Windows line ends count for nothing. Pure.
+// Parses a file as systemd parses an `EnvironmentFile=` (systemd.exec(5)), including whitespace around names and
+// values, both kinds of quotes, continuation lines and CRLF line ends. No I/O.
 
 struct SettingsFile: Hashable, Sendable {
     struct Assignment: Hashable, Sendable {

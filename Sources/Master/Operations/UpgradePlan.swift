@@ -1,6 +1,5 @@
-// The plan of an upgrade to the version of this program: problems that forbid it now, the order of the members, and the
-// commands. A finished step needs no record: the members' versions tell what is left. Pure; `tern upgrade plan` gathers
-// the facts.
+// The logic of `tern upgrade plan`: the problems that block an upgrade to this binary's version, the order of the
+// restarts, and their commands. It stores no progress: the members' versions show what is left. No I/O.
 import API
 
 /// A member of the cluster with the version of its program.

@@ -1,5 +1,5 @@
-// The cluster and the credentials that a context of kubeconfig files names, as kubectl finds them: of several files,
-// the first that has an entry of a name counts. Files and programs are named here and read elsewhere. Pure.
+// Resolves a kubeconfig context to its cluster and credentials, as kubectl does: with several files, the first entry of
+// a name wins. Referenced files and credential plugins are only named here; the caller reads or runs them.
 import API
 
 /// Kubeconfig files that do not lead to a cluster.

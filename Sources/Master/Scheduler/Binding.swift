@@ -1,5 +1,5 @@
-// The writes of the scheduler for one pod: the binding, or the condition and event that say why there is none, and the
-// deletions of a preemption.
+// The scheduler's API writes for one pod: the binding, or the condition and event that explain why the pod is
+// unschedulable, and the deletions of a preemption.
 
 import API
 
@@ -42,7 +42,7 @@ struct Binding: Sendable {
         return .done
     }
 
-    /// The pod cannot be decided about; it is tried again after its back-off.
+    /// Reports a scheduling error. The pod is retried after its back-off.
     func fail(because message: String) async {
         recordEvent(warning: true, "FailedScheduling", message)
         if pod.lastMessage != message { await mark(message, reason: "SchedulerError") }

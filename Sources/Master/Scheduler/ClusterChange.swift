@@ -1,5 +1,6 @@
-// Which changes of the cluster can help a pod that no node takes. A pod that is tried in vain costs one decision; a pod
-// that is not tried waits for minutes. When in doubt the answer is yes. Pure.
+// Decides whether a cluster change could make an unschedulable pod fit, like kube-scheduler's queueing hints. A
+// needless retry costs one decision, but a missed one delays the pod for minutes, so in doubt the answer is yes. No
+// I/O.
 
 import API
 

@@ -1,4 +1,5 @@
-// One scheduling decision: a pod and a snapshot in, a node or the reasons out. Pure; chance is an argument.
+// One scheduling decision: takes a pod and a snapshot of the cluster, and returns a node or the reasons why none fits.
+// No I/O; the random number generator is an argument.
 
 /// The decision about a pod.
 package enum Decision: Sendable, Hashable {

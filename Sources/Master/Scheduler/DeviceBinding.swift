@@ -1,5 +1,5 @@
-// The step between a decision and the binding of a pod that claims devices: the scheduler writes the chosen devices
-// into the claims and reserves these for the pod; then it waits for drivers that must prepare devices first.
+// The pre-bind step for a pod with ResourceClaims. The scheduler writes the allocated devices into the claims and
+// reserves the claims for the pod. It then waits for drivers that must prepare their devices first.
 
 import API
 
@@ -87,7 +87,7 @@ extension Binding {
         return try await client.updateStatus(.resourceClaims, namespace: pod.namespace, name: object.name, object)
     }
 
-    /// Asks until it is known what became of a write.
+    /// Polls until the outcome of a write is known.
     private func settle(_ claim: ClaimedDevices, _ learn: (DeviceClaim) -> Void) async {
         var pause = Duration.milliseconds(10)
         while !Task.isCancelled {
@@ -121,7 +121,7 @@ extension Binding {
         return nil
     }
 
-    /// The pod does not come: others may use its claims, and with `takesDevices` their devices.
+    /// Rolls back a reservation, so that other pods may use the claims and, with `takesDevices`, their devices.
     func unreserve(
         _ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void, takesDevices: Bool = false
     ) async {

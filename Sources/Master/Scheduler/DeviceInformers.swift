@@ -1,4 +1,4 @@
-// The caches of claims for devices, of device classes and of the devices that drivers offer.
+// The scheduler's informers for ResourceClaims, DeviceClasses and ResourceSlices.
 
 import API
 

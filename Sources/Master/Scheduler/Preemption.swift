@@ -1,6 +1,6 @@
-// Preemption: which pods of lower priority must go so that a pod fits, and on which node that hurts least. Only a
-// plan; the shell deletes the victims and the pod waits for their end. A search holds all that it needs, so that it
-// runs beside the scheduler; its cost grows with the pods on the candidate nodes.
+// Preemption: finds the lower-priority pods that must be deleted so that a pod fits, and the node where that does the
+// least harm. It only plans; the caller deletes the victims, and the pod waits until they are gone. A search owns a
+// copy of its inputs, so it can run concurrently with scheduling.
 
 import API
 
@@ -97,7 +97,7 @@ package struct PreemptionSearch: Sendable {
         }
     }
 
-    /// All pods of lower priority go; then those that may stay after all are put back, the most important first.
+    /// Removes all lower-priority pods, then adds back as many as still fit, the most important first.
     private func victims(on node: NodeState) -> [SchedulingPod]? {
         var trial = node
         var cycle = cycle

@@ -1,4 +1,4 @@
-// Devices, classes and claims as they change.
+// Applies changes of ResourceSlices, DeviceClasses and ResourceClaims to the scheduler's state.
 
 import API
 

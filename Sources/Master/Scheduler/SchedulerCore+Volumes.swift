@@ -1,4 +1,5 @@
-// Claims, volumes and classes as they change.
+// Applies changes of PersistentVolumeClaims, PersistentVolumes, StorageClasses and CSI objects to the scheduler's
+// state.
 
 import API
 

@@ -1,6 +1,6 @@
-// The scheduler as one synchronous value: changes of the cluster go in, decisions come out, one pod at a time. A
-// decided pod is assumed to be on its node at once, so that the next decision sees it; the shell reports how the
-// binding went. It never does I/O and never reads a clock.
+// The scheduler's logic, without I/O or clocks: it takes cluster changes and returns decisions, one pod at a time. A
+// scheduled pod is assumed to be on its node at once, so that the next decision accounts for it. The caller then
+// reports whether the binding succeeded.
 
 import API
 
@@ -8,7 +8,7 @@ import API
 package struct Attempt: Sendable {
     package var pod: SchedulingPod
     package var decision: Decision
-    /// The pod may make others go: `search(for:)` says which, beside the scheduler.
+    /// The pod may preempt others; `search(for:)` finds the victims.
     package var maySearch = false
     /// Claims whose volumes are chosen with the node.
     package var openClaims: [String] = []
@@ -130,8 +130,7 @@ package struct SchedulerCore: Sendable {
         return PreemptionSearch(cycle, snapshot, refusals)
     }
 
-    /// Room is being made on a node: it is kept for the pod. Returns the pods of lower priority that had waited for
-    /// room there; they have to look elsewhere.
+    /// Nominates a node for a preempting pod. Returns the lower-priority pods that lose their nomination there.
     package mutating func nominate(_ pod: SchedulingPod, on node: String) -> [SchedulingPod] {
         guard waiting[pod.key]?.uid == pod.uid, assumed[pod.key] == nil else { return [] }
         let displaced = snapshot.node(node)?.nominees.filter { $0.priority < pod.priority } ?? []
@@ -168,7 +167,7 @@ package struct SchedulerCore: Sendable {
 }
 
 extension SchedulerCore {
-    /// Takes a pod from its node and tells those that this may help.
+    /// Removes a pod from its node, and requeues the pods that this may help.
     private mutating func forget(_ key: String, now: Int64) {
         guard let (pod, slot) = snapshot.remove(key) else { return }
         assumed[key] = nil

@@ -18,7 +18,7 @@ package struct AccessSettings: Sendable {
     /// PEM of the authorities of front proxies; nil: the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
-    /// Priority and fairness.
+    /// Whether API Priority and Fairness is enabled.
     package var isFair = true
     package var readsMax = 4000
     package var writesMax = 2000

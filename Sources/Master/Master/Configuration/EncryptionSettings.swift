@@ -1,8 +1,8 @@
-// The settings of a master for encryption at rest.
+// A master's settings for encryption at rest, from `--encryption-provider-config` and related flags.
 
 /// The flags of kube-apiserver.
 package struct EncryptionSettings: Sendable {
-    /// nil: the cluster's own file, if it has one.
+    /// nil selects the cluster's default file in `pki`, if it exists.
     package var file: String?
     /// Whether `file` is read again when it changes; the cluster's own always is.
     package var isReread = false

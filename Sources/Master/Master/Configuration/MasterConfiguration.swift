@@ -1,5 +1,5 @@
-// The configuration of one master: its name, its data directory, the other members, the cluster's ranges. One validated
-// value.
+// The validated configuration of one master: its name, data directory, the other members, and the cluster's address
+// ranges.
 import API
 import Admission
 import KVReplica
@@ -57,13 +57,13 @@ package struct MasterConfiguration: Sendable {
     package var peerPort = 2380
     /// The port of the store's etcd v3 interface, mutual TLS with the store's authority; 0: none.
     package var etcdPort = 2379
-    /// Ports for monitoring, on which others have these two programs; 0: none.
+    /// The monitoring ports of kube-controller-manager and kube-scheduler; 0 disables a port.
     package var controllerManagerPort = 0
     package var schedulerPort = 0
     package var initialCluster: [InitialMember]
     package var clusterToken = "tern"
-    /// The range that Services get their addresses from, which has the two addresses below; in a dual-stack cluster
-    /// two, with a comma between them and the primary one first. The same holds for `dnsAddress` and `podNetwork`.
+    /// The Service CIDR, which contains the two addresses below. A dual-stack cluster has two, separated by a comma,
+    /// the primary one first. The same applies to `dnsAddress` and `podNetwork`.
     package var serviceNetwork = "10.96.0.0/16"
     /// The cluster exists: this master joins it, and never founds one.
     package var joins = false
@@ -76,7 +76,7 @@ package struct MasterConfiguration: Sendable {
     package var nodePrefixV6 = 64
     /// Tells workers that join how packets travel between them: `vxlan`, `host-gw` or `none`.
     package var overlay = "vxlan"
-    /// For workers that join: they enforce NetworkPolicies, and answer for Services.
+    /// Passed to joining workers: whether they enforce NetworkPolicies and run the service proxy.
     package var hasPolicies = true
     package var hasProxy = true
     /// For workers that join: containers get the runtime's seccomp profile unless they name one.

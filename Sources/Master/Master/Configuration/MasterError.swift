@@ -1,4 +1,4 @@
-// The error for settings with which a master cannot work.
+// The error that a master throws for an invalid configuration.
 
 /// An invalid setting of a master.
 package struct MasterError: Error, CustomStringConvertible {

@@ -21,8 +21,8 @@ package struct ServiceAccountSettings: Sendable {
     /// Of a cluster whose operator names none.
     package static func usualIssuer(domain: String) -> String { "https://kubernetes.default.svc.\(domain)" }
 
-    /// The issuers whose tokens are accepted; the first one signs. The usual one stays good: pods use the tokens that
-    /// they have for an hour after their operator has named another issuer.
+    /// The accepted issuers; the first one signs. The default issuer stays accepted, because pods keep using their
+    /// tokens for an hour after the operator changes the issuer.
     package func accepted(domain: String) -> [String] {
         let usual = Self.usualIssuer(domain: domain)
         return issuers.contains(usual) ? issuers : issuers + [usual]
@@ -39,7 +39,7 @@ package struct ServiceAccountSettings: Sendable {
         return policies
     }
 
-    /// Masters that join need the same.
+    /// Adds these settings to those that joining masters inherit.
     func tell(_ settings: inout ClusterSettings) {
         settings.serviceAccountIssuer = issuers.joined(separator: ",")
         settings.apiAudiences = audiences.joined(separator: ",")

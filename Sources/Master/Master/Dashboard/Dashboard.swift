@@ -1,5 +1,5 @@
-// The master's pages below `/dashboard`: the files of the page itself, the masters as each of them reports itself, and
-// the creation of one pod step by step. Everything else the page reads from the API.
+// The dashboard's backend, under `/dashboard`. It serves the page's static files, the status of each master, and the
+// timeline of a pod's creation. The page reads everything else from the API.
 import API
 import APIServer
 import KVReplica

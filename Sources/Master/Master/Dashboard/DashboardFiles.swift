@@ -1,5 +1,5 @@
-// The files of the page, from the folder `Sources/Master/CDashboard/page`, with headers under which a browser runs no
-// other script and loads nothing from elsewhere.
+// Serves the dashboard's static files from `Sources/Master/CDashboard/page`, with a content security policy that
+// forbids foreign scripts and resources.
 import CDashboard
 import NIOCore
 import NetHTTP

@@ -1,5 +1,5 @@
-// Asks the other masters for what only they know: their place in the log, and the pods that were written through them.
-// All are asked at the same time, each within a second; a master that does not answer has no answer.
+// Queries the other masters for the dashboard: their Raft log position, and the pod writes that they handled. The
+// queries run concurrently with a one-second timeout; a master that does not respond is left out.
 import API
 import KVReplica
 import Logging

@@ -1,6 +1,5 @@
-// The leading master's work besides controllers and scheduler: creates the objects that every cluster has from its
-// first second, and keeps the Service `kubernetes` pointing at the masters that answer. Runs while this master leads;
-// everything may be repeated.
+// A task of the leading master: creates the cluster's default objects, and keeps the endpoints of the Service
+// `kubernetes` pointing at the live masters. Every step is idempotent.
 import API
 import APIServer
 import Access
@@ -13,7 +12,7 @@ final class BootstrapDuty: Duty {
     static let duty = DutyName.bootstrap
     static let publishEvery: Duration = .seconds(2)
     static let retryAfter: Duration = .milliseconds(200)
-    /// Rounds between two looks at objects that only people change.
+    /// The number of rounds between checks of objects that only people change.
     static let repairEvery = 15
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
@@ -38,7 +37,7 @@ final class BootstrapDuty: Duty {
 
     func end() { task.end() }
 
-    /// Changes of the leader stand among the cluster's events, about the lease that names the leader.
+    /// Records a leader change as an Event about the Lease that names the leader.
     private func announce(_ term: Term, _ client: any ObjectClient) {
         let lease = ObjectReference(
             apiVersion: "coordination.k8s.io/v1", kind: "Lease", namespace: "kube-system",

@@ -1,5 +1,5 @@
-// The work that only the leading master does, and how it starts and stops with Raft's terms. The store ignores the writes
-// of an ended term, so a duty that stops late does no harm.
+// A duty is work that only the leading master does, such as running the controllers. This file starts and stops duties
+// as Raft leadership changes. The store ignores writes from an ended term, so a duty that stops late does no harm.
 import API
 import Raft
 import Synchronization
@@ -19,8 +19,7 @@ package struct LeaderTerm: Sendable {
     }
 }
 
-/// All work that only the leading master does, in the order in which it begins. `DutyParts.make` makes it: a new case does
-/// not compile before.
+/// All duties, in the order in which they start. A new case does not compile until `DutyParts.make` handles it.
 package enum DutyName: String, CaseIterable, Sendable {
     case controllers, scheduler, remoteAPIs, bootstrap, components, encryption
 }
@@ -44,12 +43,12 @@ extension Duty {
     package func close() async {}
 }
 
-/// All duties of one master. Each gets its terms in order and in a task of its own: one that hangs holds up neither the
-/// others nor the replica.
+/// All duties of one master. Each one handles leadership changes in order, in its own task, so a stuck duty blocks
+/// neither the others nor the replica.
 package final class Duties: Sendable {
     private struct Lane {
         let duty: any Duty
-        /// Only the last news counts. nil: this master does not lead.
+        /// Only the latest leadership state matters. nil means that this master does not lead.
         let terms: AsyncStream<LeaderTerm?>.Continuation
         let task: Task<Void, Never>
 

@@ -1,6 +1,5 @@
-// A data key in use: encrypts values as kube-apiserver does with a key of a KMS v2 plugin. New values each have a key
-// of their own, which HKDF derives from the seed and 32 random bytes: so a seed never wears out. Pure but for those
-// bytes.
+// A data encryption key from a KMS v2 plugin, used as kube-apiserver uses it. Each new value gets its own key, derived
+// with HKDF from this seed and 32 random bytes, so a seed can encrypt any number of values.
 import Crypto
 import FoundationEssentials
 import KVCore

@@ -1,4 +1,4 @@
-// Calls of one KMS v2 plugin over its Unix socket. Each call has the configured limit of time.
+// The gRPC client of one KMS v2 plugin, over its Unix socket. Each call has the configured timeout.
 import NIOCore
 import NetGRPC
 import Objects

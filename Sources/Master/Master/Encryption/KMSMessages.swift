@@ -3,7 +3,7 @@
 import Objects
 import Protobuf
 
-/// A data key as the plugin encrypted it. It stands in each value.
+/// A data key as encrypted by the plugin. It is stored with each value.
 struct WrappedKey: Hashable, Sendable {
     /// How the data key encrypts.
     enum Use: Int, Sendable {

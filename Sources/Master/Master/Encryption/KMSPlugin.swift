@@ -1,6 +1,7 @@
-// A KMS v2 plugin as a provider of the encryption configuration. No read and no write waits for it: the data keys are
-// in memory. A new one is recorded in the store, so that every master has the plugin decrypt it before the first value
-// needs it. While the plugin is silent, reads go on, and writes for three minutes, as with kube-apiserver.
+// The encryption provider for a KMS v2 plugin. Data keys are cached in memory, so reads and writes never wait for the
+// plugin. A new data key is first recorded in the store, so that every master can have it decrypted before a value
+// needs it. While the plugin is unreachable, reads continue, and writes continue for three minutes, as in
+// kube-apiserver.
 import API
 import KVCore
 import Logging
@@ -13,7 +14,7 @@ final class KMSPlugin: ValueSealer {
     private static let badSeconds = 10
     /// While there is no data key, as on the first master of a new cluster until the others are there.
     private static let firstSeconds = 1
-    /// New values are encrypted so long after the last good answer.
+    /// How long after the plugin's last good response new values are still encrypted.
     private static let writesFor = Duration.seconds(180)
     /// The time that other masters have to decrypt a new data key before it is used.
     private static let noticeMilliseconds = 1000

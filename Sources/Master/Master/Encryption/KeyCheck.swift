@@ -1,6 +1,6 @@
-// Whether this master has the keys of the stored values. Without them it serves nothing and says why, until it has
-// them. It may lack them only in an old state: while it was off, others rewrote the values. A single master ends
-// instead.
+// Checks that this master has the encryption keys of all stored values. Without them it serves nothing and reports why,
+// and keeps checking: its state may just be outdated, if others re-encrypted the values while it was down. The only
+// master of a cluster exits instead.
 import KVReplica
 import Logging
 import Objects

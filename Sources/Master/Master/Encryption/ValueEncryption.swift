@@ -1,6 +1,6 @@
-// Encryption at rest of one master: reads the configuration, again when it changes, agrees with the other masters on
-// the key to write with, and, while this master leads, rewrites values that another key encrypts. Every master
-// checks at its start that it has the keys of all stored values.
+// Runs encryption at rest on one master. It loads and reloads the configuration, and agrees with the other masters on
+// the key for new values. While this master leads, it re-encrypts values that use another key. At startup it checks
+// that it has the keys of all stored values.
 import API
 import KVCore
 import KVReplica
@@ -189,7 +189,7 @@ final class ValueEncryption: Sendable {
         }
     }
 
-    /// The log says because of whom no value is encrypted yet.
+    /// Logs which masters are still preventing encryption.
     private func explainPlainValues() {
         let status = replica.status, view = replica.view()
         guard status.leader != nil, !status.isBehind, store.keys.encrypts, !view.allowsEncryptedValues else { return }

@@ -1,6 +1,6 @@
-// The identity of a cluster as one directory: three certificate authorities (cluster, store, front proxy) and the key
-// that signs service-account tokens. The first master makes it; every master has a copy; it is part of the backup. Leaf
-// certificates are issued from it at each start and kept in memory only.
+// The cluster's identity, stored in the `pki` directory: three CAs (cluster, store, front proxy) and the key that signs
+// service-account tokens. The first master creates it, every master has a copy, and backups contain it. Leaf
+// certificates are issued from it at each start and kept only in memory.
 import Access
 import NetPKI
 import Operations
@@ -10,9 +10,9 @@ package struct ClusterIdentity: Sendable {
     package var storeCA: CertificateAuthority
     var frontProxyCA: CertificateAuthority
     package var serviceAccountKey: ServiceAccountKey
-    /// Keys whose tokens are accepted besides, while the key is replaced.
+    /// Additional keys whose tokens are accepted during a key rotation.
     var tokenKeys: [ServiceAccountPublicKey] = []
-    /// Certificates that lead from the cluster's authority to former ones (`CertificateAuthority.bridge`).
+    /// Cross-signed certificates that chain the cluster's CA to earlier ones (`CertificateAuthority.bridge`).
     private var bridgesPEM = ""
 
     /// The file that is made last: a directory that has it is complete.
@@ -63,8 +63,8 @@ package struct ClusterIdentity: Sendable {
         try ownCertificate(Authenticator.kubeletClientName)
     }
 
-    /// The same for kubelets of the first release, which join masters to pods only with this group. No master takes the
-    /// group from it (`Authenticator`).
+    /// A legacy form of that certificate, with the administrators' group, which old kubelets require for tunnels.
+    /// Masters ignore the group in it (`Authenticator`).
     package func formerKubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
         try ownCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
     }

@@ -1,6 +1,6 @@
-// Makes the files of a new identity. They are written into a folder of their own and moved to their places once all of
-// them are there, so that a master that is interrupted at any point goes on at its next start. It must never make a
-// second key for a cluster that has one.
+// Creates the CAs and keys of a new cluster. The files are written to a staging directory and moved into place once all
+// exist, so an interrupted master resumes at its next start. It must never create a second key for a cluster that
+// already has one.
 import Glibc
 import NetPKI
 import System
@@ -11,11 +11,11 @@ struct IdentityDirectory {
     private static let authorities = [
         ("ca", "tern-ca"), ("store-ca", "tern-store-ca"), ("front-proxy-ca", "tern-front-proxy-ca")
     ]
-    /// Where new files wait for each other.
+    /// The staging directory.
     private var waiting: String { "\(path)/new" }
     private var last: String { "\(path)/\(ClusterIdentity.lastFile)" }
 
-    /// Makes what is missing. An authority `ca` that is there is an operator's own.
+    /// Creates the missing files. An existing `ca` is the operator's own CA.
     func complete() throws(PKIError) {
         if PrivateFile.exists(last) { return }
         let held = lock()

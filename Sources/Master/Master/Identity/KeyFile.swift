@@ -1,6 +1,6 @@
-// The cluster's own encryption configuration, beside its identity: the first master of a new cluster makes it, and it
-// reaches other masters and backups with the identity. Clusters from before have none, and encrypt nothing until an
-// operator makes one.
+// The cluster's default encryption configuration, in the `pki` directory. The first master of a new cluster creates it,
+// and it reaches other masters and backups with the rest of that directory. Older clusters have none, and encrypt
+// nothing until an operator creates it.
 import API
 import NetPKI
 import Objects

@@ -1,6 +1,6 @@
-// The files of an identity directory as values, and what the replacement of a key changes in them. Each of the three
-// steps may be repeated, and may be interrupted between any two files: a key decides by itself which certificate is its
-// own (`CertificateAuthority`). It must never drop the last key that other machines trust.
+// The files of the `pki` directory in memory, and the changes that each step of a key rotation makes to them. Each of
+// the three steps is idempotent and may be interrupted between any two files, because a key finds its own certificate
+// (`CertificateAuthority`). It must never drop the last key that other machines trust.
 import NetPKI
 import Operations
 
@@ -9,7 +9,7 @@ package struct KeyFiles: Sendable, Hashable {
     static let tokenKeys = "sa.pub"
     /// See `CertificateAuthority.bridge`.
     static let bridges = "ca-bridge.crt"
-    /// Clients that know an older authority than so many replacements ago need a new file.
+    /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
 
     /// By name. Empty: there is no such file.
@@ -32,9 +32,9 @@ package struct KeyFiles: Sendable, Hashable {
         set { contents[name] = newValue.isEmpty ? nil : newValue }
     }
 
-    /// The files that differ, in the order in which they may be written: new keys, certificates, the keys that sign,
-    /// and last those that go. After each of them the directory is a whole identity. The keys of stored values are not
-    /// among them: 'tern encryption' changes those, and masters may have different ones meanwhile.
+    /// The changed files in a safe write order: new keys, certificates, signing keys, and finally deletions. The
+    /// directory is valid after each write. The keys for encryption at rest are excluded: `tern encryption` changes
+    /// those, and they may differ between masters for a while.
     package func changes(since present: KeyFiles) -> [String] {
         let changed = (SealedIdentity.furtherFiles + SealedIdentity.files).filter {
             $0 != SealedIdentity.keyFile && present[$0] != self[$0]

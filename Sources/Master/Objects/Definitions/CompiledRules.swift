@@ -1,5 +1,5 @@
-// The validation rules of one place in a schema, compiled once and run for each value there. Messages and the order in
-// which the budget is spent are upstream's.
+// The CEL validation rules of one node of a CRD's schema, compiled once and run for each value at that node. Messages,
+// and the order in which the cost budget is spent, match Kubernetes'.
 import API
 import CEL
 

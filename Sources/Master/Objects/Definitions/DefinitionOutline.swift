@@ -1,5 +1,5 @@
-// A stored definition without its schemas, which are nearly all of its text: the catalogue reads every changed
-// definition, and needs the schemas only when a client uses the kind. Pure.
+// Parses a stored CRD without its schemas, which are most of its size. The list of served kinds reads every changed
+// CRD, but needs the schemas only when a client uses the kind. No I/O.
 import API
 import Glibc
 

@@ -1,5 +1,5 @@
-// Regular expressions and validation rules of schemas, in the Common Expression Language (CEL). The schema code is pure
-// and does not depend on CEL; only this file connects the two.
+// Connects schema validation to CEL, which evaluates a schema's `pattern` and validation rules. The schema code itself
+// does not depend on CEL.
 import API
 import CEL
 

@@ -1,4 +1,4 @@
-// The order of API versions, by which discovery names the preferred one.
+// Sorts API versions by priority, so that discovery can name the preferred one.
 
 package enum VersionOrder {
     /// Stable versions first, then beta and alpha, each by number.

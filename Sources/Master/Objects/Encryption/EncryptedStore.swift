@@ -1,6 +1,6 @@
-// The replicated store with encrypted values. This master encrypts before it proposes, so that all members store the
-// same bytes: log, state, snapshots and backups have no plain value. Views and watches decrypt when they are read, with
-// keys in memory. While some member could not read encrypted values, none are written.
+// Wraps the replicated store with encryption at rest. The master encrypts a value before proposing it, so all members
+// store the same bytes, and the log, state, snapshots and backups contain no plaintext. Reads and watches decrypt with
+// keys in memory. Nothing is encrypted until every member supports encrypted values.
 import API
 import KVCore
 import KVReplica
@@ -8,9 +8,9 @@ import Raft
 import Synchronization
 
 package final class EncryptedStore: ReplicatedStore {
-    /// A new cluster agrees on its format within a second or two. Its first Secrets wait for that: what is once in the
-    /// log in plain text stays there for a while. A cluster with an older master never agrees, and then nothing waits
-    /// again.
+    /// How long a new cluster's first Secrets wait for the members to agree on the entry format, which takes a second
+    /// or two. They wait because plaintext would stay in the log for a while. After one timeout, as with an older
+    /// master, nothing waits again.
     private static let agreementSecondsMax = 5
     private let store: any ReplicatedStore
     private let ring: Mutex<KeyRing>

@@ -1,5 +1,5 @@
-// The file `--encryption-provider-config`, in kube-apiserver's format: which resources are encrypted, by which
-// providers and keys. Its errors are upstream's, but for one: no message shows a key. Pure.
+// Parses the `EncryptionConfiguration` file, in kube-apiserver's format: which resources are encrypted, with which
+// providers and keys. Error messages match kube-apiserver's, except that none shows a key. No I/O.
 import API
 import KVCore
 

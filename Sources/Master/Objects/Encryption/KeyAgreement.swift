@@ -1,6 +1,6 @@
-// Which keys all masters have. Each master records the fingerprints of its keys in the store. A key that a recorded
-// master lacks encrypts nothing while there is another one, and begins nothing: so a changed file may reach the masters
-// in any order, and none of them meets a value that it cannot read.
+// Tracks which encryption keys all masters have. Each master records its keys' fingerprints in the store. A key that
+// some master lacks does not replace the current key and does not turn encryption on. So a new configuration can reach
+// the masters in any order, and none of them meets a value that it cannot decrypt.
 import API
 import KVCore
 

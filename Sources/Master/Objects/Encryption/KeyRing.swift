@@ -1,5 +1,6 @@
-// The encryption configuration at work: finds the key for a new value by the place of the object, and for a stored one
-// by its prefix. Immutable; a changed configuration is another ring. Other values cost a comparison of a few bytes.
+// The active encryption keys. It selects the key for a new value by the object's storage key, and for a stored value by
+// the value's prefix. It is immutable: a changed configuration creates a new ring. For unencrypted values it costs only
+// a short prefix comparison.
 import API
 import KVCore
 

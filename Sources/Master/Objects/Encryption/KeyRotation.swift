@@ -1,5 +1,5 @@
-// Changes of keys in an encryption configuration, for `tern encryption`: a new key that writes from now on, and the end
-// of keys that no stored value needs. Everything else in the file stays. Pure but for the new key.
+// Edits an encryption configuration for `tern encryption rotate` and `prune`: adds a new key for writing, and removes
+// keys that no stored value needs. The rest of the file is unchanged.
 import API
 import KVCore
 

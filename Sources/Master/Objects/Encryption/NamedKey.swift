@@ -1,5 +1,6 @@
-// One key of the encryption configuration, under the name by which stored values refer to it. Ciphers that authenticate
-// no context get the place of a value inside the encrypted text instead: no value can be moved to another object.
+// One named key of the encryption configuration; stored values refer to it by that name. Each value is bound to its
+// storage key, so that it cannot be copied to another object. For ciphers without additional authenticated data, the
+// storage key is prepended to the plaintext.
 import API
 import Crypto
 import KVCore
@@ -46,7 +47,7 @@ package struct NamedKey: ValueSealer {
         fingerprint = Base64.encode(Array(mark.prefix(12)))
     }
 
-    /// The first byte of a text that begins with its place; no format of stored objects has this number.
+    /// The first byte of a plaintext that begins with its storage key. No stored object format uses this number.
     private static let placed: UInt8 = 0x70
 
     private static func head(_ key: Key) -> [UInt8] {

@@ -1,12 +1,12 @@
-// Facts about the store's encrypted values: keys that are missing here, and values that another key, or none, encrypts
-// now. The leading master rewrites those, a few at a time.
+// Scans the store's encrypted values: for keys that this master lacks, and for values that do not use the current key.
+// The leading master re-encrypts the latter, a few at a time.
 import API
 import KVCore
 import Raft
 
 package enum StoredKeys {
     private static let range = KeyRange.prefix(Key("/registry/"))
-    /// A key is missing when it opens none of so many values: one value alone may be damaged.
+    /// A key counts as missing if none of this many values can be decrypted; a single value may just be corrupt.
     private static let triesMax = 32
 
     /// The names of the keys that no value opens with.

@@ -1,5 +1,5 @@
-// When one part of the store changed last: compiled roles, webhooks and policies are kept while this stays the same.
-// Written on the replica's thread while it publishes a change, read by every request.
+// Tracks when a key prefix of the store last changed. Compiled roles, webhooks and policies are cached while the stamp
+// stays the same. The replica's thread writes it when it publishes a change, and every request reads it.
 import KVCore
 import KVReplica
 import NIOCore

@@ -1,4 +1,5 @@
-// How authorization, admission and kinds read other objects: from local memory, never from the network.
+// The protocol through which authorization, admission and kinds read other objects. It reads local memory, never the
+// network.
 import API
 
 /// Reads objects out of local memory, as complete trees (apiVersion, kind, resourceVersion set). `ViewReader`

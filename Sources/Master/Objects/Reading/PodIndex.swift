@@ -1,6 +1,6 @@
-// Which pods run on a node, and the objects that their specs name: the node authorizer asks it with every request of a
-// kubelet, and looking through all pods each time would cost the square of the cluster's size. The store tells which
-// pods changed; they are read again at the next request. A pod whose spec is unchanged is not parsed again.
+// An index from each node to its pods and the objects that they reference. The Node authorizer queries it on every
+// kubelet request; scanning all pods each time would be quadratic in the cluster's size. Changed pods are marked, and
+// reread at the next query. A pod whose spec is unchanged is not parsed again.
 import API
 import KVCore
 import KVReplica

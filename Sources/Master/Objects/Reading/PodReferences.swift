@@ -1,4 +1,5 @@
-// The objects that a pod's spec names. The kubelet that runs the pod may read them; a mirror pod may name none. Pure.
+// Lists the API objects that a pod's spec references. The kubelet that runs the pod may read them, and a mirror pod may
+// reference none. No I/O.
 import API
 
 /// Names of secrets, config maps, claims for volumes and devices, and the account of one pod.

@@ -1,13 +1,13 @@
-// Follows the changes below a prefix of the store: subscribes, subscribes again after a gap, and ends with the store.
-// `ChangeStamp`, `PodIndex`, the catalogue, priority and fairness, aggregated APIs and the feed of watches keep up with
-// the store through it. After a gap the follower must say so before anything that was kept is used again.
+// A watch on a key prefix of the store that resubscribes after a gap. It keeps derived data current for `ChangeStamp`,
+// `PodIndex`, the served kinds, Priority and Fairness, aggregated APIs and the watch feed. It reports a gap before any
+// cached data can be used again.
 import KVCore
 import KVReplica
 import NIOCore
 import Synchronization
 
 package final class StoreFollower: Sendable {
-    /// The news come in this order: `began`, changes, `lost`, `began` and so on.
+    /// Notifications, in this order: `began`, changes, `lost`, `began` and so on.
     package enum News: Sendable {
         /// The store's view shows every change up to this revision. Later ones are told.
         case began(Revision)

@@ -1,5 +1,5 @@
-// Reads whole trees out of a view, for admission, authorization and kind behaviour. Trees are kept while they are
-// current, bounded in number, since the same few roles and accounts are asked for with every request.
+// An `ObjectReader` over a snapshot of the store, for admission, authorization and kinds. Parsed objects go into a
+// bounded cache, because every request reads the same few roles and accounts.
 import API
 import KVCore
 import Synchronization

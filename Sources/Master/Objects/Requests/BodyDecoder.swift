@@ -1,5 +1,6 @@
-// Request bodies to trees: JSON, YAML or protobuf, checked against the schema, with upstream's refusals and warnings.
-// Pure. Hostile bytes give a 400; nothing here traps or allocates beyond the body's own size.
+// Decodes request bodies (JSON, YAML or protobuf) into JSON trees and checks them against the schema, with
+// kube-apiserver's errors and warnings. Malformed input gives a 400; it never causes a trap or an allocation beyond the
+// body's size. No I/O.
 import API
 import NIOCore
 
@@ -25,13 +26,13 @@ package struct BodyDecoder: Sendable {
         self.problems = problems
     }
 
-    /// Doubled keys and the text that holds them.
+    /// Duplicate keys, and the text that contains them.
     package struct Doubled {
         var keys: [String] = []
         var text: [UInt8] = []
     }
 
-    /// A raw tree and the doubled keys that were found on the way.
+    /// An unchecked tree, and the duplicate keys found while parsing it.
     package struct Raw {
         package var tree: JSON
         package var doubled = Doubled()
@@ -115,7 +116,7 @@ package struct BodyDecoder: Sendable {
         return decoded
     }
 
-    /// Unknown and doubled fields are refused, warned of or passed over, as the client asked.
+    /// Rejects, warns about or ignores unknown and duplicate fields, as `fieldValidation` says.
     private func decoded(
         _ checked: CheckedObject, _ kind: GroupVersionKind, _ doubled: Doubled
     ) throws(StatusError) -> Decoded {
@@ -166,8 +167,8 @@ package struct BodyDecoder: Sendable {
 
     package static let yamlHeading = "yaml: unmarshal errors:\n  "
 
-    /// Upstream's words for doubled keys and unknown fields: in the order of a JSON text, those of a YAML text under
-    /// one heading.
+    /// Kubernetes' messages for duplicate keys and unknown fields: in source order for JSON, and under one heading for
+    /// YAML.
     private static func problems(_ doubled: Doubled, _ unknown: [String]) -> [String] {
         if doubled.keys.isEmpty { return unknown }
         if doubled.text.isEmpty {

@@ -1,5 +1,5 @@
-// The fields that a settings file may have, with their types. A misspelt field would silently weaken a rule. So would
-// `yes` in place of a text, since YAML reads `yes`, `no` and `y` as booleans.
+// A schema for configuration files: the allowed fields and their types. Without it, a misspelt field would silently
+// weaken a rule. So would `yes` in place of a string, because YAML reads `yes`, `no` and `y` as booleans.
 import API
 
 package enum FileShape: Sendable {

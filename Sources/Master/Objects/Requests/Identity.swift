@@ -1,4 +1,4 @@
-// Random UIDs, and the names of objects that ask for one by `generateName`.
+// Generates UIDs, and names for objects with `generateName`.
 
 import API
 

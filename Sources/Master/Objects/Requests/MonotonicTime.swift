@@ -1,4 +1,4 @@
-// Seconds for measuring, as figures of priority and fairness and of keys need them.
+// A monotonic clock in seconds, for measuring durations.
 import System
 
 package enum MonotonicTime {

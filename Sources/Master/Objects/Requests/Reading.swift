@@ -1,5 +1,5 @@
-// How validation reads an object: an absent member and an empty one are mostly the same to it, as they are to
-// upstream's types.
+// Accessors that validation uses to read JSON objects. As in Kubernetes' Go types, an absent field and an empty one are
+// mostly treated alike.
 import API
 
 extension JSON {
@@ -50,7 +50,7 @@ extension JSON {
 }
 
 extension Issues {
-    /// A string member that must say something.
+    /// Requires a non-empty string field.
     package mutating func needText(_ object: JSON, _ member: String, at path: FieldPath) {
         if object[text: member].isEmpty { required(path[member]) }
     }

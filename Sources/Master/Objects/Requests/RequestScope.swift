@@ -1,4 +1,4 @@
-// Values of the request that the current task serves. Child tasks inherit them.
+// Task-local values of the request that the current task serves. Child tasks inherit them.
 
 package enum RequestScope {
     @TaskLocal package static var auditID: String?

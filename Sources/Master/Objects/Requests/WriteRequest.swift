@@ -1,4 +1,5 @@
-// A write on its way to the store. Kinds and admission change it and add to its transaction; they never write themselves.
+// A pending write, as admission plugins and kinds see it. They modify the object and add to its transaction, but never
+// write to the store themselves.
 import API
 import KVCore
 

@@ -1,5 +1,5 @@
-// When the parts of one write happened: begun, proposed to the store, committed. The handler of a request and the write
-// itself share this object; the journal of pods and the request's span are made of it. It decides nothing.
+// The timestamps of one write: started, proposed to the store, and committed. The request handler and the write share
+// this object. It is used only for `tern trace pod` and for tracing spans.
 import API
 import KVCore
 import Synchronization

@@ -1,4 +1,4 @@
-// `Replica` as the API server's store.
+// Makes `Replica` conform to `ReplicatedStore`, the API server's interface to the store.
 import KVCore
 import KVReplica
 

@@ -1,5 +1,5 @@
-// HorizontalPodAutoscalers of `autoscaling/v1` know one metric, the CPU. All other members of `autoscaling/v2` become
-// annotations, with the names that upstream gives it, so that a client of the old version loses nothing. Pure.
+// Converts HorizontalPodAutoscalers between `autoscaling/v1` and `v2`. Version 1 has only a CPU target, so all other
+// fields of v2 are kept in Kubernetes' standard annotations, and a v1 client loses nothing. No I/O.
 import API
 
 enum AutoscalerConversion {

@@ -1,5 +1,5 @@
-// Events are one kind of stored object that is served in two forms: `v1` and `events.k8s.io/v1` name some members
-// differently. The core form is stored. Pure.
+// Converts Events between `v1` and `events.k8s.io/v1`, which name some fields differently. The `v1` form is stored. No
+// I/O.
 import API
 import KVCore
 

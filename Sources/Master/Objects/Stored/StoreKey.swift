@@ -1,8 +1,8 @@
-// Where objects lie in the store.
+// The storage keys of API objects, under `/registry/`.
 import API
 import KVCore
 
-/// Where an object lies in the store; admission and kinds need it for guards and allocation records.
+/// Builds storage keys. Admission and kinds use them for guards and allocation records.
 package enum StoreKey {
     /// `/registry/<group or core>/<plural>/<namespace>/<name>`, without the namespace for cluster-scoped kinds.
     package static func object(_ resource: GroupVersionResource, namespace: String?, name: String) -> Key {

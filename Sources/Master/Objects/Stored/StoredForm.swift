@@ -1,5 +1,5 @@
-// Kinds that are served in several versions and stored in one: Events in the core form, autoscalers as
-// `autoscaling/v2`. Pure.
+// Converts built-in kinds that are served in several versions to and from their storage version: `v1` for Events,
+// `autoscaling/v2` for autoscalers. No I/O.
 import API
 
 package enum StoredForm {

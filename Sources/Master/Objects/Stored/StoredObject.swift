@@ -1,6 +1,6 @@
-// How an object lies in the store: a short header, then its JSON without kind, apiVersion and resourceVersion. Served
-// objects are gathered from prefix, digits and these bytes, without parsing: a list of 10,000 pods is a copy of
-// buffers. Pure. Reading bytes of an unknown format answers nil, it never traps.
+// The storage format of an API object: a short header, then its JSON without kind, apiVersion and resourceVersion.
+// Responses splice those three fields in without parsing, so a list of 10,000 pods is only buffer copies. An unknown
+// format gives nil and never traps. No I/O.
 import API
 import KVCore
 import NIOCore
@@ -27,7 +27,7 @@ package struct StoredObject: Sendable {
     package let textBytes: Int
     /// Of the custom resource; "" when none was recorded.
     package let version: String
-    /// A webhook has brought the object into the version in which it is asked for.
+    /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
     let slot: Int
     let metadataEnd: Int

@@ -1,6 +1,6 @@
-// Answers in protobuf from stored bytes, without trees: one object, a list, or their metadata alone. The bytes are
-// those of `encodeProtobuf` for the tree of the same answer. Pure. The result is nil for a kind without protobuf, for a
-// version that is not the stored one and for damaged text: the caller then makes its answer from trees.
+// Encodes protobuf responses directly from stored JSON, without building trees: one object, a list, or only their
+// metadata. The output equals that of `encodeProtobuf`. The result is nil for a kind without protobuf, a version other
+// than the stored one, or corrupt JSON; the caller then falls back to trees. No I/O.
 import API
 import KVCore
 import NIOCore

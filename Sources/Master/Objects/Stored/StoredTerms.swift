@@ -1,6 +1,6 @@
-// The terms by which lists find objects without reading the others (`Signature`): each label, the node of a pod, and
-// the name and uid of the object that an Event is about. A term is the member's text as it is stored: `"app":"web"`.
-// Pure.
+// Extracts the search terms of a stored object for its Bloom filter (`Signature`), which lets lists skip objects that
+// cannot match. The terms are each label, a pod's node, and the name and uid of an Event's subject. A term is the
+// field's stored text, such as `"app":"web"`. No I/O.
 import API
 import KVCore
 

@@ -1,4 +1,4 @@
-// The one place where bytes become trees and trees become bytes on their way through the API server.
+// The API server's single entry point for parsing JSON bytes into trees and serializing trees.
 import API
 import NIOCore
 

@@ -1,5 +1,5 @@
-// `status.allocation` of a ResourceClaim: the chosen devices, the configuration that their driver gets, and the nodes
-// that reach them.
+// Builds `status.allocation` of a ResourceClaim: the chosen devices, the configuration for their driver, and the nodes
+// that can reach them.
 
 import API
 

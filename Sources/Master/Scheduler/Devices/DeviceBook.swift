@@ -1,5 +1,5 @@
-// Everything that the scheduler knows about devices: classes, pools by the nodes that reach them, claims, and which
-// device is in use. Devices of a decision that is not written yet count as used. Pure.
+// The scheduler's device inventory: classes, pools indexed by node, claims, and the devices in use. Devices that were
+// chosen but not yet written to a claim count as used. No I/O.
 
 import API
 
@@ -9,7 +9,7 @@ package struct DeviceBook: Sendable {
     private var slices: [String: DeviceSlice] = [:]
     /// Slices by pool.
     private var members: [PoolID: [String: DeviceSlice]] = [:]
-    /// Pools to build again before the next decision: their slices come in rows.
+    /// Pools to rebuild before the next decision. Rebuilding is deferred because slices arrive in bursts.
     private var stale: Set<PoolID> = []
     private var pools: [PoolID: DevicePool] = [:]
     /// Pools whose slices all belong to one node.

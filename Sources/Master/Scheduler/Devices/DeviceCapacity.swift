@@ -1,5 +1,5 @@
-// Capacity of devices that several claims share: how much a request takes, after the rounding that the driver asks for.
-// Pure.
+// Consumable capacity of devices that several claims share: computes how much a request consumes, after the rounding
+// that the driver's policy requires. No I/O.
 
 import API
 

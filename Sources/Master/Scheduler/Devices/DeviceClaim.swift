@@ -1,4 +1,4 @@
-// Claims for devices and the classes that they name, as the scheduler keeps them: parsed once, when an object changes.
+// The scheduler's parsed forms of ResourceClaims and DeviceClasses. An object is parsed once, when it changes.
 
 import API
 

@@ -1,5 +1,5 @@
-// The notes of a search about devices that belong together: the values that a constraint compares, and the counters of
-// which several devices take. Pure.
+// The bookkeeping of a device search: the attribute values that constraints compare, and the shared counters that
+// devices consume. No I/O.
 
 import API
 

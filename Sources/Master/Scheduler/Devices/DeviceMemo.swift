@@ -1,5 +1,5 @@
-// The findings of one decision about devices: those that serve the pod on each node. It also bounds the decision: a
-// search that tries every combination ends after so many steps.
+// Per-decision state of the device search: the devices found for the pod on each node, and a step budget that ends a
+// search with too many combinations.
 
 import Synchronization
 

@@ -1,4 +1,4 @@
-// A pool: all slices of its newest generation, checked once when one of them changes.
+// A device pool: the ResourceSlices of its newest generation. It is validated once, whenever one of them changes.
 
 import API
 

@@ -1,6 +1,5 @@
-// Finds devices on one node for a pod's claims: tries one device after the other for each request, and goes back when a
-// later request finds none. The first solution counts, so the order of pools, slices and devices is the order of
-// preference. It tries combinations, never the same devices in another order.
+// Finds devices for a pod's claims on one node, by backtracking search. The first solution wins, so the order of pools,
+// slices and devices is the order of preference. It tries combinations, not permutations.
 
 import API
 import CEL

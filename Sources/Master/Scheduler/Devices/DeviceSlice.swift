@@ -1,4 +1,4 @@
-// ResourceSlices as the scheduler keeps them: devices with everything that a decision asks about, parsed once.
+// The scheduler's parsed form of a ResourceSlice and its devices.
 
 import API
 import CEL

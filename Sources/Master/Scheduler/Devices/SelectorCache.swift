@@ -1,5 +1,5 @@
-// Compiled selectors by their text, and their answers about devices: thousands of pods ask for devices in the same
-// words.
+// Caches compiled CEL device selectors by their text, and their result for each device, because thousands of pods use
+// the same selectors.
 
 import CEL
 import Synchronization

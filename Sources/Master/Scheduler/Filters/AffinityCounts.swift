@@ -1,5 +1,5 @@
-// Required pod affinity and anti-affinity, counted once for a pod over all nodes; a node then needs a few lookups. A
-// what-if changes the counts by one pod.
+// The filter for required pod affinity and anti-affinity. Matching pods are counted once per decision over all nodes,
+// so checking a node takes a few lookups. Preemption can adjust the counts to simulate adding or removing a pod.
 
 import API
 

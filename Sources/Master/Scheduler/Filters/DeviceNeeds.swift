@@ -1,5 +1,5 @@
-// Whether a pod's claims for devices let it run on a node: the node must reach the devices that claims have, and have
-// devices for the others (upstream's DynamicResources).
+// The scheduler's filter for ResourceClaims (DynamicResources in kube-scheduler). The node must reach the devices of
+// allocated claims, and must have free devices for the other claims.
 
 import API
 

@@ -1,5 +1,6 @@
-// The filters: each says whether one node may take one pod, and if not, in upstream's words, why. They run in
-// upstream's order and the first refusal counts, since messages and events show it. Pure functions over a snapshot.
+// The scheduler's filters. Each decides whether a node can run a pod, and if not gives kube-scheduler's reason. They
+// run in kube-scheduler's order and the first refusal wins, because events show it. They are pure functions over a
+// snapshot.
 
 import API
 
@@ -75,15 +76,15 @@ package struct Cycle: Sendable {
         return isIndifferent ? nil : wishes(snapshot.slots[slot])
     }
 
-    /// A what-if: another pod came to the node, or left it. Good for questions about this node only.
+    /// Simulates adding a pod to the node or removing one. The result is valid only for checks of this node.
     mutating func change(_ other: SchedulingPod, on node: SchedulingNode, by sign: Int) {
         guard !isIndifferent || other.constraints != nil else { return }
         affinity.change(pod, other, on: node, namespaceLabels, by: sign)
         for i in spread.indices { spread[i].change(pod, other, on: node, by: Int64(sign)) }
     }
 
-    /// The first refusal of a node, nil when it may take the pod. Pods of the same or higher priority that wait for
-    /// room there count as if they had come; then the node must do without them too, since they may go elsewhere.
+    /// The first reason why the node cannot run the pod; nil if it can. The node must pass both with and without the
+    /// nominated pods of equal or higher priority, because these may end up elsewhere.
     func refusal(of node: NodeState) -> Refusal? {
         let rivals = node.nominees.filter { $0.priority >= pod.priority && $0.key != pod.key }
         if !rivals.isEmpty {

@@ -1,5 +1,5 @@
-// The hard topology spread constraints of a pod, counted once: how many matching pods stand in each domain. A what-if
-// changes the counts by one pod.
+// The filter for hard topology spread constraints. The matching pods in each domain are counted once per decision.
+// Preemption can adjust the counts to simulate adding or removing a pod.
 
 import API
 

@@ -1,5 +1,5 @@
-// Whether a pod's volumes let it run on a node: the node must reach bound ones, and the others must be available there
-// (upstream's VolumeBinding and VolumeRestrictions). Pure.
+// The scheduler's volume filter (VolumeBinding and VolumeRestrictions in kube-scheduler). The node must reach the pod's
+// bound volumes, and volumes for its unbound claims must be available there. No I/O.
 
 import API
 
