@@ -1,5 +1,6 @@
-// The scheduler's shell: informers feed the core on every master; while this master leads, decisions are carried out as
-// bindings, many at once, through the client that carries the fence of the term. It decides nothing itself.
+// Runs the scheduler. On every master, informers feed `SchedulerCore`. While this master leads, the loop writes the
+// core's decisions as bindings, many at once, through a client whose writes are valid only in this Raft term. It makes
+// no decisions itself.
 
 import API
 import Synchronization
@@ -10,7 +11,7 @@ package struct SchedulerOptions: Sendable {
     package var identity: String
     /// Pods with this `spec.schedulerName` are scheduled.
     package var name = "default-scheduler"
-    /// Bindings and refusals under way at once.
+    /// The most concurrent writes of bindings and failure conditions.
     package var writesMax = 128
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
@@ -45,7 +46,7 @@ package final class SchedulerLoop: Sendable {
     private let devices: DeviceInformers
     private let recorder: EventRecorder
     private let state: Mutex<State>
-    /// One search for victims after the other, so that each sees what the last one decided.
+    /// Serializes preemption searches, so that each sees the result of the previous one.
     private let searches = Turnstile()
 
     /// `client` reads for the caches; it carries no fence and is never written through.
@@ -269,7 +270,7 @@ extension SchedulerLoop {
         options.measure(.attempt(result, .now - start))
     }
 
-    /// Volumes and devices may take minutes: others have their turn meanwhile.
+    /// Binding volumes and devices may take minutes, so other pods are scheduled meanwhile.
     private func prepareAndBind(
         _ attempt: Attempt, to node: String, _ client: any ObjectClient, _ term: Int
     ) async -> Binding.Outcome {

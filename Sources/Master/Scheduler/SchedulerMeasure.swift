@@ -1,13 +1,13 @@
-// Figures of the scheduler's own work, for metrics.
+// The timing events that the scheduler reports for its metrics.
 
 package enum SchedulerMeasure: Sendable {
     package enum Result: String, Sendable { case scheduled, unschedulable, error }
 
-    /// A node was looked for.
+    /// The duration of the search for a node.
     case algorithm(Duration)
     /// From the beginning of that search to the end of its writes.
     case attempt(Result, Duration)
-    /// A pod has a node, so long after it began to wait for one, at this attempt.
+    /// A pod was scheduled: its total waiting time and its number of attempts.
     case scheduled(after: Duration, attempts: Int)
     /// Claims for volumes were bound.
     case volumes(Duration)

@@ -1,8 +1,8 @@
-// The pods that wait for a node: ready ones in order of priority, refused ones until something changes that may help
-// them, and in between a back-off. Pure: time is an argument in milliseconds. It holds keys only; the pods themselves
-// stand in the core.
+// The scheduling queue. It holds ready pods in priority order, pods in back-off, and unschedulable pods that wait for a
+// helpful change. It stores only keys; the pods are in `SchedulerCore`. No I/O: the time is an argument, in
+// milliseconds.
 
-/// Where waiting pods stand.
+/// The queue of pods that wait for a node.
 package struct SchedulingQueue: Sendable {
     package static let backoffMillisecondsMin: Int64 = 1_000
     package static let backoffMillisecondsMax: Int64 = 10_000

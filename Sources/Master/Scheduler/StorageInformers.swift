@@ -1,4 +1,4 @@
-// The caches of claims for volumes, of volumes and classes, and of what drivers can attach and make.
+// The scheduler's informers for PersistentVolumeClaims, PersistentVolumes, StorageClasses and CSI objects.
 
 import API
 

@@ -1,5 +1,5 @@
-// Lets one task at a time through, in the order of arrival. The guarded work may take long, so waiting tasks hold no
-// thread.
+// An async mutex with first-come, first-served order. The protected work may take long, so waiting tasks suspend
+// instead of blocking a thread.
 
 import Synchronization
 

@@ -1,5 +1,5 @@
-// The step between a decision and the binding of a pod whose volumes are not chosen yet: the scheduler writes the node
-// into the claims, then the storage controller binds them, or a provisioner makes their volumes there.
+// The pre-bind step for a pod with unbound volumes. The scheduler writes the chosen node into the claims, and waits
+// until the storage controller binds them or a provisioner creates their volumes.
 
 import API
 

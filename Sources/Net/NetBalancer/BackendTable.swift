@@ -1,8 +1,9 @@
-// Decides which backend gets the next connection, and which backends lose their connections: a value that is told all
-// events. Pure. A backend is active until it refuses a connection or fails several probes in a row, then failed until a
-// probe succeeds, then recovering until several have succeeded. Backends lose connections only while another one
-// answers: when none does, the prober or the network is probably slow, and the existing connections are the best there
-// is. A backend that is cut off gets new connections only while no other one can do more.
+// The load balancer's logic, without I/O: which backend gets the next connection, and which backends lose theirs.
+//
+// A backend is active until it refuses a connection or fails several probes in a row. It is then failed until a probe
+// succeeds, and recovering until several have succeeded. Its connections are closed only while another backend is
+// healthy; if none is, the balancer or the network is probably just slow. A backend that is cut off from its leader
+// gets new connections only if no better one exists.
 
 /// A server behind a balancer.
 package struct Backend: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -38,7 +39,7 @@ package enum BackendState: String, Hashable, Sendable { case active, recovering,
 /// The result of a probe.
 package enum BackendHealth: Hashable, Sendable {
     case healthy
-    /// It answers, but cannot do what clients ask of it. It moves its clients itself.
+    /// The backend responds but cannot serve, for example a master without a leader. It disconnects its clients itself.
     case cutOff
     /// No answer in time, or a bad one.
     case failed
@@ -56,7 +57,8 @@ package struct BackendTable: Sendable {
         var successes = 0
         var failures = 0
         var connections = 0
-        /// Connections that ended lately: a backend that refuses quickly has few open ones, and is not the idlest.
+        /// Recently closed connections. They count too, or a backend that fails fast would look like the least loaded
+        /// one.
         var ended = 0
         var isCutOff = false
         /// It has lost its connections since it failed.
@@ -149,7 +151,7 @@ package struct BackendTable: Sendable {
     /// closed.
     package mutating func probed(_ answers: [Backend: BackendHealth]) -> [Backend] {
         for (backend, health) in answers {
-            // Half of those that ended count on, and none of a backend that begins again.
+            // The count of closed connections is halved each round, and reset for a backend that has recovered.
             let ended = rows[backend]?.state == .active ? (rows[backend]?.ended ?? 0) / 2 : 0
             rows[backend]?.ended = ended
             if health != .failed {

@@ -1,5 +1,6 @@
-// When backends are probed: rarely while no client waits; at once when a backend owes a client an answer for
-// `silenceMax`, or failed its last probe. Rounds follow one another, and each probes all backends at the same time.
+// Schedules the balancer's health probes. They are rare while no client waits, and immediate when a backend leaves a
+// client without a response for `silenceMax` or has failed its last probe. Rounds do not overlap, and each probes all
+// backends concurrently.
 import Glibc
 import NIOCore
 import NIOPosix
@@ -75,7 +76,7 @@ extension Balancer {
             for backend in refusing { state.table.refused(backend) }
             let before = state.table.cutOff
             let failed = state.table.probed(answers)
-            // A doubt is resolved at once: a client may be waiting for a frozen master.
+            // A failed probe is repeated at once, because a client may be waiting for a frozen master.
             let pause =
                 state.table.isInDoubt
                 ? .milliseconds(1)

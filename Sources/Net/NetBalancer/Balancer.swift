@@ -1,8 +1,7 @@
-// Spreads TCP connections over servers without reading them (TLS passes through). A connection that a backend does not
-// accept is tried at the next one. A backend that is silent while others answer loses its connections, so that clients
-// reconnect to a healthy one. One that refuses new connections keeps those that it has while it stops. It must never
-// buffer a client's bytes without limit: each direction reads only while the other side accepts bytes. Nor may one
-// client take the places of all others.
+// A TCP load balancer; TLS passes through. If a backend does not accept a connection, the next one is tried. A backend
+// that stays silent while others respond loses its connections, so that clients reconnect to a healthy one. A backend
+// that only refuses new connections keeps its existing ones while it shuts down. Both directions use backpressure, so
+// buffers are bounded, and no client can take all connection slots.
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,6 +1,5 @@
-// How long a probe may take. On a machine on which everything is slow, a slow backend is not a frozen one: probes get
-// a multiple of the time in which backends answered lately, and of the delay with which this process itself wakes up.
-// Pure.
+// An adaptive timeout for health probes. On an overloaded machine a slow backend is not a frozen one. So the timeout is
+// a multiple of the backends' recent response times and of this process's own scheduling delay. No I/O.
 import NIOCore
 
 package struct ProbePatience: Sendable {
@@ -11,7 +10,7 @@ package struct ProbePatience: Sendable {
 
     private let shortest: TimeAmount
     private let longest: TimeAmount
-    /// The middle time of each of the last rounds.
+    /// The median response time of each recent round.
     private var rounds: [TimeAmount] = []
     /// How late each of the last rounds began.
     private var delays: [TimeAmount] = []

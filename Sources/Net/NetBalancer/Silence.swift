@@ -1,6 +1,6 @@
-// How long a backend has owed one connection an answer: since the first bytes that the client sent after the backend's
-// last ones. Both directions may run on different threads, and every read updates this: two atomic words, no lock.
-// Bytes that need no answer (a window update of HTTP/2) count too; a successful probe clears them.
+// Measures how long a client has waited for a backend on one connection: since the first bytes that it sent after the
+// backend's last ones. Every read updates it, possibly on different threads, so it uses two atomics and no lock. Bytes
+// that need no response, such as an HTTP/2 window update, count too; a successful probe resets the wait.
 import NIOCore
 import Synchronization
 

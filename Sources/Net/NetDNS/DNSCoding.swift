@@ -1,5 +1,5 @@
-// Reading and writing the parts of a DNS message. The reader never goes beyond its bytes and never follows a pointer
-// forwards.
+// Low-level reader and writer for DNS messages. The reader checks all bounds, and follows compression pointers only
+// backwards.
 
 struct DNSReader {
     /// Pointers that one name may follow; a longer chain only costs time.

@@ -1,6 +1,6 @@
-// Another server's answer, stored as received: its records may be of any type, and names in them point to each other.
-// Only the parts that differ between clients are rewritten: the ID, the case of the question, the remaining seconds to
-// live, the EDNS record. Pure.
+// An upstream DNS server's response, cached in wire format, because its records may be of any type and contain
+// compression pointers. Only the parts that differ between clients are rewritten: the ID, the case of the question, the
+// remaining TTLs and the EDNS record. No I/O.
 
 package struct ForwardedAnswer: Hashable, Sendable {
     /// The longest time that an answer is stored, and the time for a server's failure.

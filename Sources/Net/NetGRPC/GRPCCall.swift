@@ -1,6 +1,6 @@
-// The caller's side of one call: messages out, messages in, one status at the end. Safe from any thread; one reader.
-// Reading from the connection stops while received messages wait above the limit. It must never deliver a message after
-// the end.
+// The client side of one gRPC call: sends messages, receives messages, and ends with one status. It is thread-safe,
+// with one reader. Reading from the connection pauses while too many received messages wait. It never delivers a
+// message after the end.
 import NIOCore
 import Synchronization
 

@@ -1,5 +1,5 @@
-// A client channel to one server: dials when a call needs it, dials again when the connection was lost. It must never
-// repeat a call that the server may have seen; a call that certainly did not reach it is tried once more.
+// A gRPC client channel to one server. It connects on demand and reconnects after a lost connection. It retries a call
+// once if the call certainly did not reach the server, and never otherwise.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -1,5 +1,5 @@
-// One HTTP/2 connection of a gRPC channel: dialled, pinged while calls are open, retired at GOAWAY. Confined to its
-// event loop behind a handle. It must never be closed by a server's many pings: the control frame limit is raised.
+// One HTTP/2 connection of a gRPC client channel. It sends pings while calls are open, and is retired on GOAWAY. Its
+// state is confined to its event loop. The limit on control frames is raised, because some servers ping often.
 import NIOCore
 import NIOHTTP2
 import NIOPosix

@@ -1,5 +1,5 @@
-// One call on its HTTP/2 stream: request headers, framed messages, trailers. Confined to its event loop. It must never
-// report two ends.
+// The channel handler of one gRPC client call: request headers, framed messages and trailers. It is confined to its
+// event loop, and reports the end of the call only once.
 import NIOCore
 import NIOHPACK
 import NIOHTTP2

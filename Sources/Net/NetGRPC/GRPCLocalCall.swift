@@ -1,6 +1,6 @@
-// A call that begins in this process and not on a connection: for interfaces that translate other protocols into
-// gRPC's messages. The service cannot tell the difference, so it needs no second implementation. Answers wait as the
-// service sent them until the owner takes them, and count as unread until then.
+// An in-process gRPC call, for gateways that translate other protocols into gRPC. To the service it looks like a call
+// from the network, so the service needs no second implementation. Responses are queued until the owner takes them, and
+// count as unread until then.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -1,5 +1,5 @@
-// Messages of a stream that cannot be sent yet, because the client's window is closed or the socket is full. Messages
-// wait as they were given, even if other calls share their bytes; they are copied once, into frames of any size.
+// The send queue of one gRPC stream, for messages that wait for the client's flow-control window or for the socket.
+// Messages are queued by reference, because other calls may share their bytes, and are copied once, into frames.
 import NIOCore
 
 /// Messages in order, taken in pieces of any length.

@@ -1,5 +1,5 @@
-// The service's side of one call. Safe from any thread; callbacks run on the stream's event loop. Reading begins with
-// `onMessage`. It must never send after the status.
+// The server side of one gRPC call, as a service sees it. It is thread-safe, and callbacks run on the stream's event
+// loop. Reading begins with `onMessage`. Nothing is sent after the status.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -1,6 +1,6 @@
-// One HTTP/2 connection of a gRPC server: cuts bytes into frames, keeps the streams, and checks everything that a
-// client sends. Confined to its event loop. Everything that is written in one turn of the loop leaves in one write. It
-// must never trap on received bytes, nor keep more of them than windows and limits allow.
+// One HTTP/2 connection of the gRPC server: splits bytes into frames, tracks the streams, and validates everything that
+// the client sends. It is confined to its event loop, and the output of one loop iteration goes out in one write.
+// Received bytes must never cause a trap, or be buffered beyond the windows and limits.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -1,4 +1,5 @@
-// A request over HTTP/2 that is not gRPC: keeps its body within limits, and passes on the answer, whole or in pieces.
+// Handles a non-gRPC HTTP/2 request on the gRPC server: buffers its body up to a limit, and sends the response whole or
+// streamed.
 import NIOCore
 import NIOHPACK
 

@@ -1,5 +1,5 @@
-// One call on its HTTP/2 stream of a server: checks the head, decodes messages, and passes on the service's answers.
-// Confined to its event loop. It must never write after the trailers.
+// One HTTP/2 stream of the gRPC server, which carries one call. It validates the headers, decodes the messages and
+// sends the service's responses. It is confined to its event loop, and never writes after the trailers.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -1,4 +1,4 @@
-// The values of the gRPC border: status, metadata, settings. They must never hold a channel.
+// The public value types of the gRPC module: status, metadata and settings. None of them holds a channel.
 import NIOCore
 import NIOHPACK
 import NIOPosix

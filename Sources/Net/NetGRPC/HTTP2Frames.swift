@@ -1,6 +1,6 @@
-// The parts of HTTP/2 that a gRPC server needs (RFC 9113): frame heads, settings, error codes, limits, and the header
-// fields of its answers. Pure. It exists because a channel, a pipeline and promises for each call cost a server several
-// times what the call itself does.
+// The parts of HTTP/2 (RFC 9113) that the gRPC server needs: frame headers, settings, error codes, limits and response
+// headers. The server does not use NIOHTTP2, because its channel, pipeline and promises per call cost several times as
+// much as a small call itself. No I/O.
 import NIOCore
 import NIOHPACK
 

@@ -1,5 +1,5 @@
-// The bytes that a connection has received and not processed yet: less than a frame between two reads. It must never
-// keep processed bytes: the client decides where its writes end, and its connection may live long.
+// The receive buffer of an HTTP/2 connection. Between reads it holds less than one frame. It must release processed
+// bytes, because a connection can live long and the client controls where its writes end.
 import NIOCore
 
 package struct HTTP2Input {

@@ -1,5 +1,5 @@
-// Requests on a gRPC port that are not gRPC, such as `GET /health` or a call in JSON, and the way to answer them. They
-// come over HTTP/2 from this module's server, or from another server that speaks HTTP/1.1. It must never hold a channel.
+// Non-gRPC requests on a gRPC port, such as `GET /health` or a JSON call, and the interface for responding to them.
+// They arrive over HTTP/2 from this module's server, or over HTTP/1.1 from another server. These types hold no channel.
 import NIOCore
 import NetPKI
 

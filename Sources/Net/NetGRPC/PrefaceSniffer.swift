@@ -1,5 +1,5 @@
-// In plain text HTTP/2 and HTTP/1.1 share a port: the first bytes tell them apart. The bytes read are passed on to the
-// handlers that are installed then. It must never wait forever, or read more than it needs.
+// Detects whether a plaintext connection speaks HTTP/2 or HTTP/1.1, from its first bytes. It passes the bytes that it
+// has read on to the chosen handlers. It has a timeout, and reads no more than it needs.
 import NIOCore
 
 /// Looks at the first bytes of a connection: an HTTP/2 client begins with `PRI * HTTP/2.0`.

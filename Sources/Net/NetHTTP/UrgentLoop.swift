@@ -1,5 +1,5 @@
-// A thread for urgent work: an event loop that also runs tasks. All other tasks of a process share as many threads as
-// the machine has processors, and a task that computes for long or waits for the disk delays all those behind it.
+// A dedicated event loop that also runs Swift tasks, for latency-critical work. All other tasks share one thread per
+// CPU, where a task that computes for long or blocks on the disk delays those behind it.
 import Glibc
 import NIOCore
 import NIOPosix
@@ -15,8 +15,8 @@ package final class UrgentLoop: TaskExecutor {
         eventLoop.execute { Self.preferThread() }
     }
 
-    /// Applies to the present thread, since 0 means that in Linux, and not to threads that it creates. Without the
-    /// right to do this, the thread stays as others are.
+    /// Raises the priority of the calling thread only (ID 0 on Linux), not of threads that it creates. Without
+    /// permission it has no effect.
     package static func preferThread() {
         let resetsOnFork: Int32 = 0x4000_0000
         var usual = sched_param()

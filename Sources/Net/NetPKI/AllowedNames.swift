@@ -1,5 +1,5 @@
-// Which of an authority's certificates are accepted: all, or those with one of some names. For an authority that also
-// issues certificates to others. It must never accept a doubtful one: a certificate without the name is refused.
+// Restricts the accepted certificates of a CA to those with one of a list of names. It is for a CA that also issues
+// certificates to other parties. A certificate without such a name is refused.
 
 /// Names in certificates: common names, or the DNS names and addresses that they are valid for.
 package struct AllowedNames: Hashable, Sendable {

@@ -1,6 +1,5 @@
-// The limits that an authority's own certificate sets for those below it (RFC 5280 §4.2.1.9, §4.2.1.10): how many
-// authorities may stand between it and a leaf, and for which names they may sign. Pure. It must never accept on doubt: a
-// limit of a kind that is not known here refuses every name of that kind.
+// Enforces a CA certificate's path length and name constraints (RFC 5280 §4.2.1.9, §4.2.1.10). It fails closed: a
+// constraint of an unknown type rejects every name of that type. No I/O.
 import SwiftASN1
 import X509
 

@@ -1,4 +1,4 @@
-// Checks the authorities that a configuration names for a server, before any connection uses them. Pure.
+// Validates a CA bundle from a configuration before any connection uses it. No I/O.
 import NIOSSL
 
 package enum AuthorityText {

@@ -1,5 +1,5 @@
-// A certificate authority: makes itself, issues leaf certificates with fresh keys, signs requests. P-256 throughout.
-// It exists because every cluster makes its own authorities. It must never write files and never log a key.
+// A certificate authority: creates a self-signed CA, issues leaf certificates with new keys, and signs requests. Keys
+// are P-256 unless RSA is requested. It never writes files and never logs a key.
 import Crypto
 import FoundationEssentials
 import SwiftASN1
@@ -41,7 +41,7 @@ package struct CertificateSpec: Sendable {
     }
 }
 
-/// Seconds since 1970 by the machine's clock.
+/// The machine's clock, in seconds since 1970.
 package func wallClockSeconds() -> Int64 { Clock.now() / 1_000_000_000 }
 
 /// One authority: a self-signed certificate and its key. While it is replaced, its text has further certificates.
@@ -109,8 +109,8 @@ package struct CertificateAuthority: Sendable {
     /// False: another authority is above it.
     package var isSelfSigned: Bool { signs(certificate, certificate) }
 
-    /// This authority's name and key in a certificate that `older` signs. A server shows it beside its own one, so that
-    /// clients which know only the older authority accept the server.
+    /// Cross-signs this CA with `older`. A server sends the result with its own certificate, so that clients that trust
+    /// only the older CA still accept it.
     package func bridge(
         from older: CertificateAuthority, now: Int64 = wallClockSeconds()
     ) throws(PKIError) -> String {

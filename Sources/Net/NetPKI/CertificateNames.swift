@@ -1,5 +1,5 @@
-// Reading and writing the names in certificates: subject (CN, O) and alternative names (DNS, IP, URI). It exists so
-// that CA, request and verdict agree on them. It must never guess: text that is not an IP address is an error.
+// Reads and writes the names in certificates: the subject (CN, O) and the alternative names (DNS, IP, URI). Issuing,
+// requesting and verifying share this code. An invalid IP address is an error.
 import Glibc
 import SwiftASN1
 import X509

@@ -1,6 +1,6 @@
-// Decides whether a client's certificate chain leads to one of our authorities, now. Synchronous and pure:
-// the TLS handler calls it on the event loop. The texts are upstream's, since clients show them.
-// It must never accept on doubt: unknown issuers, wrong usage and clocks outside the validity are refusals.
+// Verifies that a client's certificate chain leads to a trusted CA at the current time. It is synchronous and does no
+// I/O, because the TLS handler calls it on the event loop. It fails closed on an unknown issuer, a wrong key usage or
+// an expired certificate. Error messages match Kubernetes', because clients show them.
 import FoundationEssentials
 import X509
 
@@ -35,8 +35,8 @@ package struct TrustBundle: Sendable {
         return shown
     }
 
-    /// Finds the way to one of the roots from the end of `path`, which begins with the leaf. Returns when the first
-    /// authority on it ends.
+    /// Builds a path from the end of `path`, which begins with the leaf, to one of the roots. Returns the earliest
+    /// expiry of the CAs on it.
     private func climb(
         _ path: [Certificate], _ intermediates: [Certificate], _ now: Int64
     ) throws(PKIError) -> Int64 {
@@ -55,7 +55,7 @@ package struct TrustBundle: Sendable {
         return try checkTime(authority, now)
     }
 
-    /// Returns when the certificate ends.
+    /// Returns the certificate's expiry.
     @discardableResult
     private func checkTime(_ certificate: Certificate, _ now: Int64) throws(PKIError) -> Int64 {
         let from = Int64(certificate.notValidBefore.timeIntervalSince1970)
@@ -64,8 +64,8 @@ package struct TrustBundle: Sendable {
         return until
     }
 
-    /// The certificate with this fingerprint, and the authorities above it, from a text of unknown origin. Only who
-    /// signed a certificate is above it. nil: the text does not have it.
+    /// Extracts the certificate with this fingerprint and its signers from untrusted PEM text. Only certificates that
+    /// actually signed the chain are included. nil if the certificate is not in the text.
     package static func chain(from fingerprint: String, in pem: String) throws(PKIError) -> String? {
         var rest: [(certificate: Certificate, der: [UInt8])] = []
         for der in try pemCertificates(pem) { rest.append((try readCertificate(der: der), der)) }

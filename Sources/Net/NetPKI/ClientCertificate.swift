@@ -1,6 +1,5 @@
-// The facts of one certificate that the rest of the program needs: its names, its validity, its bytes. It exists so
-// that no module above imports X509. It proves nothing by itself: `PeerVerdict` tells whether the certificate was
-// verified.
+// The parsed fields of a certificate that other modules need: names, validity and bytes. It saves them from importing
+// X509. It proves nothing by itself: `PeerVerdict` says whether the certificate was verified.
 import Crypto
 import FoundationEssentials
 import SwiftASN1

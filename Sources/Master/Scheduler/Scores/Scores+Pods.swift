@@ -1,4 +1,4 @@
-// Scores that look at the pods already there: spreading over nodes and zones, preferred affinity to other pods.
+// Scores that depend on the pods already on a node: spreading over nodes and zones, and preferred pod affinity.
 
 import API
 

@@ -1,5 +1,5 @@
-// The scores: among the nodes that may take a pod, which is best? Each plugin gives 0...100 a node, weighted as
-// upstream. Pure; ties are broken by the caller's random numbers.
+// Scores the feasible nodes for a pod. Each plugin gives a node 0 to 100 points, weighted as in kube-scheduler. The
+// caller breaks ties randomly. No I/O.
 
 import API
 
@@ -32,7 +32,7 @@ struct Scores {
         return total
     }
 
-    /// Least allocated and balance, one each.
+    /// The plugins LeastAllocated and BalancedAllocation, each with weight 1.
     private func resources() -> [Int64] {
         let cpu = pod.scoredCPU
         let memory = pod.scoredMemory

@@ -1,5 +1,5 @@
-// Where a pod wants to be: node selectors, affinity to nodes and pods, spreading. Parsed once when the pod is
-// projected.
+// A pod's placement constraints: node selector, node and pod affinity, and topology spread. They are parsed once, when
+// the pod enters the scheduler's cache.
 
 import API
 

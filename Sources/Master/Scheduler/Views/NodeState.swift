@@ -1,5 +1,5 @@
-// One node of a snapshot: everything about it, and beside that its room as plain numbers, over which most decisions run
-// without touching anything else.
+// The scheduler's state of one node. `NodeState` has the details. `NodeRoom` has only the resource totals as plain
+// numbers, which is all that most decisions read.
 
 import API
 
@@ -11,7 +11,7 @@ package struct NodeState: Sendable {
     package private(set) var pods: [String: SchedulingPod] = [:]
     private(set) var requested = Resources()
     private(set) var ports: [HostPort] = []
-    /// Pods that wait for room here which a preemption makes.
+    /// Nominated pods, which wait for a preemption on this node.
     var nominees: [SchedulingPod] = []
 
     init(view: SchedulingNode) { self.view = view }

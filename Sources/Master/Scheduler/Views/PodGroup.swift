@@ -1,5 +1,5 @@
-// Pods that look the same to others: the replicas of one set. Questions about neighbours are answered once for all of
-// them, so that a decision costs by the number of sets, not by that of pods.
+// Groups pods that have the same labels and affinity, such as the replicas of a ReplicaSet. Affinity and spread checks
+// run once per group, so their cost depends on the number of workloads, not of pods.
 
 import API
 
@@ -33,7 +33,7 @@ struct PodProfile: Sendable, Hashable {
     func hash(into hasher: inout Hasher) { hasher.combine(hash) }
 }
 
-/// Equal pods and where they stand.
+/// Equivalent pods, and the nodes that they are on.
 struct PodGroup: Sendable {
     /// Any of them.
     var sample: SchedulingPod

@@ -1,6 +1,6 @@
-// The fields of a pod that the scheduler keeps. It is immutable and shared by reference, since one pod stands in the
-// cache, in the queue and in a node's list at once, and a cycle walks over thousands of them; this is why it is a
-// class. Rarely used constraints stand apart, so that a plain pod stays small.
+// The scheduler's view of a pod: only the fields that it reads. It is an immutable class, because the cache, the queue
+// and a node's list share it, and one decision visits thousands. Rarely used constraints are stored separately, so that
+// a plain pod stays small.
 
 import API
 

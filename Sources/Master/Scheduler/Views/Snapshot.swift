@@ -1,8 +1,8 @@
-// The cluster as the scheduler sees it: nodes with the pods on them, among these the pods whose binding is still under
-// way. Data that every decision needs is kept ready: the room of each node as plain numbers, pods that look the same as
-// one group, the siblings of a controller, the holders of an image. It knows no queue and no time.
+// The scheduler's snapshot of the cluster: nodes and their pods, including pods whose binding is in flight. It
+// maintains the indexes that every decision needs: each node's free resources, groups of equivalent pods, the pods of
+// each controller, and the nodes that have each image.
 
-/// All nodes, and where each pod stands.
+/// All nodes, and the node of each pod.
 package struct Snapshot: Sendable {
     /// By slot. A slot never moves; one that is free, or whose node is not known (yet), is not in `order`.
     package private(set) var slots: [NodeState] = []

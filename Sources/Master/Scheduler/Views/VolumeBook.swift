@@ -1,5 +1,5 @@
-// Claims, volumes and storage classes as the scheduler keeps them: small views instead of whole trees, so that equal
-// views mean that nothing changed that scheduling looks at.
+// The scheduler's views of PersistentVolumeClaims, PersistentVolumes and StorageClasses. They hold only the fields that
+// scheduling reads, so equal views mean that nothing relevant has changed.
 
 import API
 

@@ -1,5 +1,5 @@
-// One request on its way: its deadline, its single outcome, whether it may be tried again. Shared by the caller's
-// task, the pool and the connection's event loop. It must never resume its caller twice.
+// One HTTP client request in flight: its deadline, its outcome, and whether it may be retried. The caller's task, the
+// pool and the connection's event loop share it. It resumes the caller exactly once.
 import NIOCore
 import NIOHTTP1
 import Synchronization

@@ -1,6 +1,6 @@
-// The border between the pool and a connection of either version. A connection lives on its event loop; the pool only
-// keeps handles. A call may arrive long after the connection was closed, since the pool's thread can be interrupted
-// between its choice and `execute`: the connection must never drop it, but give it back.
+// The interface between the HTTP client's pool and an HTTP/1.1 or HTTP/2 connection. A connection lives on its event
+// loop, and the pool keeps only handles. So a call may arrive after the connection has closed; the connection must then
+// return the call to the pool, never drop it.
 import NIOCore
 
 /// A pooled connection as the pool sees it.

@@ -1,5 +1,5 @@
-// Makes one connection: name, TCP or Unix socket, tunnel through a relay, TLS handshake with ALPN, all within one time
-// limit. It must never leave a channel open when it reports a failure.
+// Opens one client connection within one timeout: name resolution, TCP or Unix socket, an optional tunnel through a
+// relay, and the TLS handshake with ALPN. It never leaves a channel open after a failure.
 import NIOCore
 import NIOPosix
 import NIOSSL

@@ -1,6 +1,5 @@
-// One HTTP/1.1 connection of a client: one call at a time. Reads on while the caller takes the body, and while idle,
-// to notice the server's close. Confined to its event loop behind a handle. It must never be reused when the framing
-// is in doubt.
+// One HTTP/1.1 client connection, which carries one call at a time. It keeps reading while idle, to notice when the
+// server closes. Its state is confined to its event loop. It is never reused if the message framing is in doubt.
 import NIOCore
 import NIOHTTP1
 

@@ -1,5 +1,5 @@
-// One call on its HTTP/2 stream. Reading follows the caller: when the body buffer is full, no window updates are
-// sent. Confined to the event loop. It must never report a call twice.
+// The channel handler of one HTTP/2 client call. It applies backpressure: when the body buffer is full, it sends no
+// window updates. It is confined to the event loop, and reports a call only once.
 import NIOCore
 import NIOHPACK
 import NIOHTTP1

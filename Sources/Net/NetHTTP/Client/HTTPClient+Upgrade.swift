@@ -1,5 +1,5 @@
-// Connections that stop being HTTP: WebSocket, `Upgrade`, CONNECT, and plain dialling. Each has a connection of its
-// own that belongs to the caller. It must never return a connection whose answer was not read.
+// Client connections that leave HTTP: WebSocket, `Upgrade`, CONNECT, and raw TCP or TLS. Each is a new, unpooled
+// connection that the caller owns. It is returned only after the server's response has been read.
 import NIOCore
 import NIOHTTP1
 import NetPKI

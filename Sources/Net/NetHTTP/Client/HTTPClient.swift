@@ -1,5 +1,5 @@
-// The client: pools by destination, one call's life from `send` or `stream` to its outcome. The event loops are the
-// caller's. It must never repeat a request that the server may have acted on, except GET and HEAD.
+// The HTTP client, with a connection pool per destination. It runs on the caller's event loops. It never retries a
+// request that the server may have acted on, except GET and HEAD.
 import Logging
 import NIOCore
 import NIOHTTP1

@@ -1,6 +1,6 @@
-// The connections of one destination as a value: which are idle, which can take one more stream, which calls wait, when
-// to dial. Pure; the client carries out the steps that it returns. It must never dial above its limit, or leave a call
-// waiting that nothing will wake.
+// The connection pool of one destination, without I/O: which connections are idle or have room for a stream, which
+// calls wait, and when to dial. It returns steps for the client to carry out. It never dials beyond its limit, and
+// never leaves a call waiting with nothing to wake it.
 
 struct HostPool {
     struct HTTP2Entry {

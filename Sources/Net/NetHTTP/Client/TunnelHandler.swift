@@ -1,5 +1,5 @@
-// Asks a relay for a tunnel (RFC 9110 §9.3.6) and leaves the pipeline once it is open; everything behind it then talks
-// to the target. It must never pass a byte of the relay's own answer on, and never keep more than a short answer.
+// Opens a CONNECT tunnel through a relay (RFC 9110 §9.3.6), then removes itself from the pipeline, so that later
+// handlers talk to the target. The relay's own response is limited in size and never passed on.
 import NIOCore
 
 final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {

@@ -1,5 +1,5 @@
-// The channel side of a `RawConnection`: moves bytes between the pipeline and the owner's callbacks, reads only while
-// the owner wants input. Confined to its event loop. It must never decide anything about the bytes.
+// The channel handler behind a `RawConnection`. It moves bytes between the pipeline and the owner's callbacks without
+// interpreting them, and reads only while the owner wants input. Confined to its event loop.
 import NIOCore
 import NIOSSL
 

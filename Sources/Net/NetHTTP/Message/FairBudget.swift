@@ -1,6 +1,6 @@
-// A limited resource that many parties share: bytes, places, watches. A party may hold at most as much as is free: a
-// single one gets half, n parties get about 1/(n+1) each, and a new party always finds something. Safe from any thread.
-// Everything taken must be given back exactly once.
+// Shares a limited resource (bytes, request slots, watches) fairly among parties. A party may hold at most as much as
+// remains free. So one party gets half, n parties get about 1/(n+1) each, and a newcomer always finds some left. It is
+// thread-safe. Everything taken must be returned exactly once.
 import Synchronization
 
 package final class FairBudget: Sendable {

@@ -1,11 +1,11 @@
-// Compresses a whole body in gzip's format (RFC 1952), in pieces: beside the body there is never more than its
-// compressed form.
+// Compresses a body with gzip (RFC 1952). It works in chunks, so it needs memory only for the body and its compressed
+// form.
 import CDeflate
 import NIOCore
 
 package enum Gzip {
     private static let pieceBytes = 64 << 10
-    /// The fastest: larger levels cost several times the processor time for a tenth of the size.
+    /// The fastest level. Higher ones cost several times the CPU time and save only a tenth of the size.
     private static let level: Int32 = 1
 
     /// nil when memory is short.

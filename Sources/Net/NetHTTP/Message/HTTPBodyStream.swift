@@ -1,6 +1,5 @@
-// The body of a streamed response or request: a bounded hand-over from the event loop to one reading task. When the
-// reader is slow, reading from the socket stops; when it is gone, the request is cancelled. It must never buffer
-// more than its limit plus one read.
+// A streamed request or response body: a bounded buffer between the event loop and one reading task. A slow reader
+// pauses the socket, and a dropped stream cancels the request. It buffers at most its limit plus one read.
 import NIOCore
 import Synchronization
 

@@ -1,4 +1,4 @@
-// The values of the client border: settings, request, response, errors. They must never hold a connection.
+// The public value types of the HTTP client: settings, request, response and errors. None of them holds a connection.
 import NIOCore
 import NIOHTTP1
 import NetPKI

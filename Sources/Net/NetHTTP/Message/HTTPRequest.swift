@@ -1,5 +1,5 @@
-// One request for a service: parsed, decoded, whole body. The same value for HTTP/1.1 and HTTP/2. It exists so that
-// services know nothing of channels. It must never carry an unverified client certificate.
+// An HTTP request as a service receives it, parsed and decoded. The type is the same for HTTP/1.1 and HTTP/2, so
+// services know nothing of channels. It never carries an unverified client certificate.
 import NIOCore
 import NIOHTTP1
 import NetPKI

@@ -1,5 +1,5 @@
-// How a client reaches a server whose name does not lead to it: by a given address, directly or through a relay that
-// opens tunnels. The server's name stays in the Host header and in the check of its certificate.
+// Tells the HTTP client to connect to a given address instead of resolving the server's name, directly or through a
+// CONNECT relay. The name is still used in the Host header and for certificate verification.
 import NIOCore
 import NetPKI
 

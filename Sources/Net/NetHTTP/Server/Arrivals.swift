@@ -1,5 +1,6 @@
-// The connections of a listener that are on their way from the kernel to their handlers. A listener that closes takes
-// all of them along: the kernel resets those that it has accepted, and NIO closes those that are being set up.
+// Tracks connections that a listener has accepted but that have no handler yet. Closing the listener would kill them:
+// the kernel resets those in its accept queue, and NIO closes those that are being set up. So a graceful shutdown waits
+// for them.
 import Glibc
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
-// Bytes of HTTP/1.1 response heads and chunks. Written by hand since it is the hot path. It must never let a
-// header value break out of its line.
+// Serializes HTTP/1.1 response headers and chunks, without NIO's encoder because this is the hot path. A header value
+// must never break out of its line.
 import NIOCore
 
 /// Reason phrases of the statuses in use; clients read the number.

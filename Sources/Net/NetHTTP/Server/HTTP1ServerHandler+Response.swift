@@ -1,4 +1,5 @@
-// Writes answers: heads, lengths, chunks; and turns the connection into raw bytes.
+// The response side of an HTTP/1.1 server connection: writes headers, lengths and chunks, and hands the connection over
+// after an upgrade.
 import NIOCore
 import NIOHTTP1
 

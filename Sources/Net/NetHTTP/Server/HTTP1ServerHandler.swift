@@ -1,6 +1,5 @@
-// One HTTP/1.1 connection of a server: takes the decoder's parts, serves one request at a time in order, writes the
-// answer's bytes. Everything is confined to the event loop. It must never read on while a pipelined request waits,
-// never answer out of order, and never keep a connection whose framing is in doubt.
+// The handler of one HTTP/1.1 server connection. It serves requests one at a time and in order, and is confined to the
+// event loop. It stops reading while a pipelined request waits, and closes a connection whose framing is in doubt.
 import NIOCore
 import NIOHTTP1
 

@@ -1,5 +1,5 @@
-// One HTTP/2 stream of a server: one request in, one answer out, as frame payloads (no translation through HTTP/1.1
-// parts). Confined to its event loop. Flow control and framing are NIOHTTP2's. It must never answer twice.
+// The handler of one HTTP/2 server stream: one request and exactly one response. It works on frame payloads directly,
+// without translating to HTTP/1.1 parts; NIOHTTP2 does flow control and framing. Confined to its event loop.
 import NIOCore
 import NIOHPACK
 import NIOHTTP1

@@ -1,5 +1,5 @@
-// The Date header (RFC 9110 §5.6.7), made at most once a second per server. Its own arithmetic, since Foundation's
-// formatter costs more than the whole answer.
+// The Date header (RFC 9110 §5.6.7), cached for one second per server. It is computed here, because Foundation's
+// formatter would cost more than the whole response.
 import Glibc
 import Synchronization
 import System

@@ -1,7 +1,6 @@
-// The one way to answer a request, from any thread. Operations are queued under a lock and carried out on the event
-// loop, one wake-up and one flush per batch; on the loop itself they go straight through. Bytes are counted until the
-// socket took them, so that a caller can bound what a slow reader holds. It must never touch the channel off its
-// loop.
+// The object through which a service responds to a request, from any thread. Operations are queued under a lock and run
+// on the event loop, with one wake-up and one flush per batch; on the loop itself they run directly. It counts the
+// bytes that the socket has not accepted yet, so that callers can limit what a slow client holds.
 import NIOCore
 import Synchronization
 

@@ -1,5 +1,5 @@
-// The listener: binds, accepts with a limit, keeps track of its connections so that it can stop gracefully.
-// The event loops are the caller's. It must never leave a connection open after `stop`.
+// The HTTP server: binds a port, accepts connections up to a limit, and tracks them for a graceful shutdown. It runs on
+// the caller's event loops. After `stop`, no connection is left open.
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
-// Every setting and limit of an HTTP server, validated by its types, passed in by the caller. It must never read
-// flags, files or the environment.
+// All settings and limits of an HTTP server. The caller passes them in; this module reads no flags, files or
+// environment variables.
 import NIOCore
 import NetPKI
 

@@ -1,6 +1,6 @@
-// The body of one request while it arrives, for both protocols. It counts for the budget of admitted clients, or for a
-// small one until the service has decided by the head; it is dropped when the service refuses. Confined to its event
-// loop. It must never hold a byte that no budget counts.
+// The body of one request while it arrives, for HTTP/1.1 and HTTP/2. Every buffered byte counts against a budget: a
+// small one until the service has admitted the request by its headers, then that of admitted clients. If the service
+// refuses the request, the body is discarded. Confined to its event loop.
 import NIOCore
 
 final class IncomingBody {

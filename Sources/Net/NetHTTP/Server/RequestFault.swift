@@ -1,5 +1,5 @@
-// The faults that a server answers by itself, before any service sees the request: one status and one sentence for
-// each, in both protocols.
+// The errors that the HTTP server answers itself, before a service sees the request. Each has one status and one
+// message, in both HTTP versions.
 import NIOHTTP1
 
 /// A request that never reaches the service.

@@ -1,5 +1,5 @@
-// The operations that a service asks of the connection, as values that cross threads, and the border to the protocol
-// handlers that carry them out on the event loop.
+// The response operations that a service queues from any thread, and the protocol of the handlers that execute them on
+// the event loop.
 import NIOCore
 
 enum ResponseOperation: Sendable {

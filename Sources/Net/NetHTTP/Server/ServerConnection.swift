@@ -1,5 +1,5 @@
-// The shared data of all handlers of one accepted connection: settings, service, the peer's address and verdict, the
-// creation of requests. It must never outlive its connection.
+// The state that all handlers of one accepted connection share: settings, service, and the peer's address and verified
+// certificate. It also creates the `HTTPRequest` values. It must not outlive its connection.
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -50,7 +50,7 @@ final class ServerConnection {
         self.isSecure = isSecure
     }
 
-    /// A certificate counts while it is valid, not as long as the connection on which it was shown.
+    /// Checks the certificate's expiry on each request, because a connection can outlive it.
     private func checkCertificate() {
         guard let clientCertificate, clientCertificate.trustedUntil < shared.configuration.clock() else { return }
         self.clientCertificate = nil
