@@ -1,4 +1,4 @@
-// The byte form of a configuration, in the oldest of three format versions that can express it.
+// Binary encoding of a Raft configuration. It uses the oldest of three format versions that can express the value.
 
 extension Configuration {
     /// A format version, then lists of (count, ids), little-endian: voters, outgoing, learners; from version 2 on the

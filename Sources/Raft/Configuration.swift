@@ -2,7 +2,7 @@
 // then needs a majority of both sets. The lists are sorted and without repeats, so that their order never decides
 // anything.
 
-/// The members of a cluster at one place of the log.
+/// The members of a cluster at one log index.
 package struct Configuration: Hashable, Sendable {
     package private(set) var voters: [PeerID]
     /// The voters before a change that is still in its joint phase; else empty.
@@ -19,8 +19,8 @@ package struct Configuration: Hashable, Sendable {
     /// Longer lists lose their oldest IDs: no message of those members can still be under way.
     package static let formerMax = 255
 
-    /// A witness needs this many voters with data beside it: beside a single one it would only make majorities harder
-    /// to reach.
+    /// The minimum number of data voters in a cluster with a witness. With only one, a witness would just make
+    /// majorities harder to reach.
     package static let dataVotersMin = 2
 
     /// `witness` is ignored unless it is one of these peers.

@@ -1,4 +1,4 @@
-// One place of the replicated log. The bytes are the state machine's business; Raft reads only configurations.
+// A Raft log entry. Its payload is opaque to Raft, except for configuration entries.
 
 /// A log entry: what is agreed at `index`, by the leader of `term`.
 package struct Entry: Hashable, Sendable {

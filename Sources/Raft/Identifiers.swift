@@ -16,18 +16,18 @@ package struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
     package var description: String { String(rawValue) }
 }
 
-/// A place in the log; the first entry has 1, and 0 stands before it.
+/// A position in the log. The first entry has index 1; 0 means "before the first entry".
 package struct LogIndex: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     package init(_ value: UInt64) { rawValue = value }
     package static let zero = LogIndex(0)
     package var next: LogIndex { LogIndex(rawValue &+ 1) }
-    /// The place before; that of zero is zero.
+    /// The previous index; zero stays zero.
     package var previous: LogIndex { LogIndex(rawValue == 0 ? 0 : rawValue - 1) }
     package static func < (left: LogIndex, right: LogIndex) -> Bool { left.rawValue < right.rawValue }
     package static func + (left: LogIndex, right: UInt64) -> LogIndex { LogIndex(left.rawValue &+ right) }
-    /// How many places `self` is after `other`; 0 when it is not.
+    /// How far `self` is after `other`; 0 if it is not after it.
     package func distance(after other: LogIndex) -> UInt64 { rawValue > other.rawValue ? rawValue - other.rawValue : 0 }
     package var description: String { String(rawValue) }
 }

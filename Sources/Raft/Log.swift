@@ -1,5 +1,5 @@
-// The suffix of the log in memory: everything after the compaction point, saved or not. It knows which part was handed
-// to storage and which part is durable, so that no entry counts that a power cut would remove.
+// The in-memory Raft log: all entries after the compaction point, saved or not. It tracks which entries were handed to
+// storage and which are durable, so that an entry that a power cut could lose is never counted.
 
 /// The log of one peer after `base`.
 struct Log: Sendable {

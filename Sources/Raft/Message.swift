@@ -1,5 +1,5 @@
-// The messages between peers. The transport may lose, repeat, delay and reorder messages, and what it delivers is not
-// trusted to be well-formed: `isSane` is checked before anything else is looked at.
+// The Raft messages between peers. The transport may lose, repeat, delay and reorder them. A received message may be
+// malformed, so `isSane` is checked first.
 
 /// One message between two peers, in the sender's term (for a PreVote: the term that the sender would campaign in).
 package struct Message: Hashable, Sendable {
@@ -19,7 +19,7 @@ package struct Message: Hashable, Sendable {
         /// "Would you vote for me?" Changes nothing at the receiver (Raft thesis §9.6).
         case preVote(last: EntryID)
         case preVoteResponse(granted: Bool)
-        /// `isTransfer`: the leader asked for this campaign, so its stickiness does not count.
+        /// `isTransfer` means that the leader asked for this campaign, so leader stickiness does not apply.
         case vote(last: EntryID, isTransfer: Bool)
         case voteResponse(granted: Bool)
         case append(Append)

@@ -1,5 +1,5 @@
-// A leader's knowledge of one follower's log, which decides how it sends: one probe at a time until the logs are known
-// to agree, then a pipeline with limits, or nothing while a snapshot is under way.
+// The leader's replication state for one follower. It sends one probe at a time until the logs are known to match, then
+// pipelines entries within limits, and pauses while a snapshot is in flight.
 
 /// One follower, as its leader sees it.
 struct Progress: Sendable {
@@ -99,7 +99,7 @@ extension Progress {
     }
 }
 
-/// The appends under way to one follower, oldest first.
+/// The appends in flight to one follower, oldest first.
 struct Inflights: Sendable, Equatable {
     private struct Flight: Sendable, Equatable {
         var last: LogIndex

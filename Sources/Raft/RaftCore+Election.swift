@@ -1,4 +1,4 @@
-// Elections: PreVote, votes, candidates, and what changes when a role is taken (Raft §5.2, §5.4.1).
+// Raft elections: PreVote, voting, campaigning and role changes (Raft §5.2, §5.4.1).
 
 extension RaftCore {
     mutating func stepElection(_ message: Message) {

@@ -35,7 +35,8 @@ extension RaftCore {
     private mutating func learnCommit(_ index: LogIndex) {
         guard voteMark == nil else { return }
         guard index <= log.last.index else { return voteMark = index }
-        // A newborn peer may have acknowledged other entries at this index before it lost its disk.
+        // A peer that started with an empty disk may have acknowledged other entries at this index before it lost its
+        // disk.
         guard !isNewborn || log.term(at: index) == term else { return }
         raiseCommit(to: index)
         guard isNewborn else { return }

@@ -1,5 +1,5 @@
-// Members and hand-over: joint consensus (Raft §6), learners, leadership transfer (Raft thesis §3.10). A configuration
-// is in force when it is appended, and falls back when its entry is truncated.
+// Membership changes and leadership transfer: joint consensus (Raft §6), learners, and transfer (Raft thesis §3.10). A
+// configuration takes effect when it is appended, and is reverted if its entry is truncated.
 
 extension RaftCore {
     /// The configuration in force: the latest of the log.

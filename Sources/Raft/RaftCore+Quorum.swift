@@ -1,6 +1,6 @@
-// A leader's contact with a quorum. Followers that hear nothing for an election timeout elect another leader, and this
-// one is not told when it is cut off. So it stops leading when a quorum stays silent (CheckQuorum); and before that it
-// is in doubt: the shell appends no new proposals, since their outcome might never be known.
+// CheckQuorum. A leader that is cut off is not told that the others have elected a new one, so it steps down when it
+// hears from no quorum. Before that it is "in doubt" and appends no new proposals, because their outcome might never be
+// known.
 
 extension RaftCore {
     /// True for a leader that another one may have replaced. It ends when a quorum has answered a round of heartbeats

@@ -1,5 +1,5 @@
-// A peer takes part before its state machine has a state: votes and acknowledgements rest on the log alone. Reading a
-// large state takes seconds, and without this peer the others may be no majority meanwhile.
+// Lets a peer take part in Raft before its state machine is loaded: votes and acknowledgements need only the log.
+// Loading a large state takes seconds, and the other peers may lack a majority meanwhile.
 
 extension RaftCore {
     /// At start: the state is still being read. Nothing is handed out to apply, and this peer leads only while no other

@@ -1,6 +1,6 @@
-// Storage is asynchronous: what must be durable goes out as a `Save`, its completion comes back as an input, and only
-// then are the votes and acknowledgements released that depend on it. A leader's own save is one of the votes for a
-// commit.
+// Raft's asynchronous storage interface. Data that must be durable goes out as a `Save`, and `saved` reports its
+// completion. Only then are the votes and acknowledgements that depend on it released. A leader's own save counts
+// toward the commit quorum like a follower's acknowledgement.
 
 extension RaftCore {
     /// The save with this id, and all before it, are durable.

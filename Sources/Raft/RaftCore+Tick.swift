@@ -1,4 +1,4 @@
-// Time is a count of ticks: timeouts of followers, heartbeats and checks of leaders.
+// Raft's timers, driven by ticks: followers' election timeouts, and the leader's heartbeats and health checks.
 
 extension RaftCore {
     /// One tick of time passed.

@@ -1,7 +1,7 @@
-// The Raft algorithm of one peer as a value. Inputs are method calls (`step`, `tick`, `propose`, `saved`, ...);
-// everything it wants done comes out of `takeReady`. It has no clock, no thread, no I/O and no randomness but the
-// injected seed: the same calls give the same results. Everything that depends on durability is held back here until
-// `saved`, so that the shell cannot send it too early.
+// The Raft algorithm for one peer, as a deterministic state machine. Inputs are method calls (`step`, `tick`,
+// `propose`, `saved`, ...). `takeReady` returns the work for the shell, the code that does the I/O. There is no clock,
+// thread or I/O here, and the only randomness is the injected seed. Messages that depend on durability are held back
+// until `saved`, so the shell cannot send them too early.
 
 /// One peer. `Raft §n` below means the extended Raft paper.
 package struct RaftCore: Sendable {
@@ -32,7 +32,7 @@ package struct RaftCore: Sendable {
     var electionTimeout = 0
     /// The ticks by which this peer waits longer before it takes others for dead.
     var patience = 0
-    /// Campaigns since there was a leader.
+    /// The number of campaigns since there was last a leader.
     var fruitless = 0
     /// Campaign when it reaches zero: the leader is believed dead.
     var hintDelay: Int?

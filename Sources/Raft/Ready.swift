@@ -1,5 +1,5 @@
-// The work that a peer asks for, as one value, and the restored data that a shell hands over at start. The core never
-// waits for any of it: every completion comes back as an input (`saved`, `applied(to:)`).
+// `Ready`, the batch of work that `RaftCore` hands to its caller (the shell), and `Restored`, the data that the caller
+// loads from disk at startup. The core never waits: each completion comes back as an input (`saved`, `applied(to:)`).
 
 /// Work for the shell, which carries it out in this order:
 ///

@@ -1,4 +1,4 @@
-// The state of a peer by its role: each case owns what only it may look at.
+// The Raft roles. Each case of `Role` holds the state that exists only in that role.
 
 /// The role of a peer in its term.
 enum Role: Sendable {

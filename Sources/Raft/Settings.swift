@@ -1,4 +1,4 @@
-// The tunables of one peer, in ticks (10 ms by intention), messages and bytes. Validated by `init` of `RaftCore`.
+// The settings of a Raft peer, in ticks (normally 10 ms), messages and bytes. `RaftCore.init` validates them.
 
 /// Limits and timings of a peer.
 package struct RaftSettings: Hashable, Sendable {

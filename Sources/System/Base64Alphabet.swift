@@ -1,5 +1,5 @@
-// The two alphabets of base64 (RFC 4648 §4 and §5) and their one encoder. Each reader stands with its format, since
-// these differ: byte fields of the API have padding and may have line breaks, parts of tokens have neither.
+// The two base64 alphabets (RFC 4648 §4 and §5), and an encoder for both. Decoders live with their formats, because
+// these differ: API byte fields have padding and may have line breaks, and token parts have neither.
 
 package struct Base64Alphabet: Sendable {
     package static let standard = Base64Alphabet("+/", isPadded: true)

@@ -1,11 +1,11 @@
-// The clocks of the machine, in nanoseconds. For shells only: cores get the time as an argument.
+// The machine's clocks, in nanoseconds. Only code that does I/O reads them; pure logic gets the time as an argument.
 import Glibc
 
 package enum Clock {
-    /// Since 1970. Others read such times; the clock may jump, so nothing waits or measures by it.
+    /// Wall-clock time since 1970, for timestamps. It may jump, so never use it for timeouts or durations.
     package static func now() -> Int64 { read(CLOCK_REALTIME) }
 
-    /// Since some moment before this process began: never jumps and never goes back.
+    /// Monotonic time: it never jumps and never goes back.
     package static func steady() -> Int64 { read(CLOCK_MONOTONIC) }
 
     /// Since the machine started. As `steady`, but time in which the machine slept counts.

@@ -1,5 +1,4 @@
-// Small files that readers see whole, and that outlive a power cut where that matters: keys, identities, and notes
-// about what the program is about to do.
+// Atomic and optionally durable writes of small files, such as keys, identities and markers of work in progress.
 import Glibc
 
 extension Files {

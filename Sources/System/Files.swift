@@ -1,5 +1,5 @@
-// The file system through plain system calls: no Foundation, every failure named. Paths are absolute.
-// Blocking; callers run it outside event loops.
+// File system operations through plain system calls, without Foundation. Every failure is thrown. Paths are absolute.
+// The calls block, so run them outside event loops.
 import Glibc
 
 /// A system call that failed.

@@ -1,5 +1,5 @@
-// Open files and directories as values that close themselves. What was opened stays the same file, whatever its name
-// means later.
+// File and directory descriptors that close automatically. A descriptor keeps referring to the same file even if its
+// path later names another one.
 import CLinux
 import Glibc
 

@@ -1,4 +1,5 @@
-// Work on the entries of a tenant's directory. An entry is named by one name; a path of several parts is opened first.
+// File operations inside a `TenantDirectory`, a directory that a pod can modify. Each takes a single name; for a longer
+// path, open its directory first.
 import CLinux
 import Glibc
 

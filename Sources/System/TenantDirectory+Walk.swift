@@ -1,5 +1,5 @@
-// Looks at every file below a tenant's directory, with few open descriptors and little memory, however deep and wide
-// the tree is, and while the tenant goes on changing it.
+// Walks all files in a `TenantDirectory`, a directory that a pod can modify during the walk. It needs few descriptors
+// and little memory, however deep or wide the tree is.
 import Glibc
 
 /// A file that a walk has come to; good during the call that gets it.

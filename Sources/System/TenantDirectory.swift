@@ -1,6 +1,6 @@
-// A directory in which a tenant may change everything at any moment: a volume, a folder of logs, a container's files.
-// Root works in it through open descriptors only. No path leads out of it, also when the tenant exchanges a part for a
-// link between two steps. Blocking.
+// Safe access, as root, to a directory that a pod (the tenant) can modify at any moment: a volume, a log directory, or
+// a container's files. All operations use open descriptors, so no path can escape the directory, even if the pod swaps
+// a component for a symbolic link between two steps. The calls block.
 import CLinux
 import Glibc
 

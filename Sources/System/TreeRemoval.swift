@@ -1,5 +1,5 @@
-// Removes a tree while others may still change it: with few open descriptors, without paths and without names in
-// memory, however deep and wide it is. A mount in the tree is an error, and its files stay.
+// Removes a directory tree that others may be modifying. It uses descriptors instead of paths, and bounded memory,
+// however deep or wide the tree is. A mount inside the tree is an error, and its files are not touched.
 import Glibc
 
 struct TreeRemoval {

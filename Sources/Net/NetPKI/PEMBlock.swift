@@ -1,5 +1,5 @@
-// The blocks of a PEM text as Go's decoder sees them: other text between them is skipped, and a block may have headers.
-// Pure; one pass over the text.
+// Parses PEM blocks as Go's decoder does: text between blocks is skipped, and a block may have headers. It makes one
+// pass and does no I/O.
 import FoundationEssentials
 import System
 

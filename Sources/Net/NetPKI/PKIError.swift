@@ -1,5 +1,5 @@
-// The reasons for refusing certificates, keys and tokens. One small enum for the whole module: callers either show it
-// or turn it into their own refusal. It must never carry key material.
+// The error type of the PKI module: why a certificate, key, request or token was refused. It must never contain key
+// material.
 
 /// Why a certificate, a key, a request or a token was refused.
 package enum PKIError: Error, Equatable, CustomStringConvertible {

@@ -1,5 +1,5 @@
-// Files with keys and certificates: read whole, written durably with the mode given, 0600 unless told. It must never
-// leave a half-written key behind.
+// Reads and writes files with keys and certificates. Writes are atomic and durable, with mode 0600 by default, so no
+// half-written key is ever left behind.
 import Glibc
 import System
 

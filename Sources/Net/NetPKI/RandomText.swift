@@ -1,4 +1,4 @@
-// Random bytes as text, for keys that only have to be new, such as those of WebSocket handshakes.
+// Random bytes in base64, for nonces such as the key of a WebSocket handshake.
 import FoundationEssentials
 
 /// `count` random bytes from the system, in base64.

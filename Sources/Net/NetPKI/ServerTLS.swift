@@ -1,7 +1,7 @@
-// The TLS side of a listener: TLS 1.2 or newer, ALPN, client certificates wanted or required, all replaceable
-// while connections run (new handshakes take the new one). A client certificate is verified by `TrustBundle`, not
-// by BoringSSL, so that an expired or foreign one can be answered with 401 instead of a broken handshake.
-// It must never report an unverified certificate as the client's.
+// The TLS settings of a listener: TLS 1.2 or newer, ALPN, and optional or required client certificates. They can be
+// replaced at run time and then apply to new handshakes. `TrustBundle` verifies client certificates instead of
+// BoringSSL, so that an invalid one gets a 401 and not a failed handshake. An unverified certificate is never reported
+// as the client's.
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -30,8 +30,8 @@ package final class PeerVerdict: Sendable {
 
     package init() {}
 
-    /// Verifies a chain (DER, leaf first) and remembers the outcome. True when it is good. `frontProxy` has the
-    /// authorities of proxies: a certificate of theirs alone is not its subject's.
+    /// Verifies a chain (DER, leaf first) and records the outcome; returns true if it is valid. A certificate that only
+    /// the `frontProxy` CAs accept does not authenticate its subject as a user.
     @discardableResult
     package func judge(_ chain: [[UInt8]], by trust: TrustBundle?, frontProxy: TrustBundle? = nil) -> Bool {
         var outcome = Facts(certificate: nil, failure: nil, isJudged: true)

@@ -1,6 +1,5 @@
-// The key pair that signs service-account tokens: compact JWS with RS256 (RSA 2048, as upstream) or ES256.
-// It signs and verifies bytes only; what the claims mean is the API server's business.
-// It must never accept another algorithm than the key's own ("none" least of all).
+// The key pair that signs service-account tokens, as compact JWS with RS256 (RSA 2048, as in Kubernetes) or ES256. It
+// handles only bytes; the API server interprets the claims. It accepts only the key's own algorithm, and never `none`.
 import Crypto
 import FoundationEssentials
 import SwiftASN1

@@ -1,5 +1,5 @@
-// The public key to which a certificate is or will be issued: its kind, for the rules of what signers accept, and its
-// bytes, to compare a request with the certificate that answers it.
+// The public key of a certificate or request: its type, which signers' rules check, and its bytes, which match a
+// request to its certificate.
 import Crypto
 import SwiftASN1
 import X509

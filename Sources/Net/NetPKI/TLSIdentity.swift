@@ -1,5 +1,5 @@
-// The certificate chain and key that one side of a TLS connection shows. A value, made from PEM once and handed to
-// `ServerTLS` or `ClientTLS`. It must never be described with its key.
+// The certificate chain and private key that one side of a TLS connection presents. It is parsed from PEM once, and
+// passed to `ServerTLS` or `ClientTLS`. Its description must never include the key.
 import NIOSSL
 
 /// A certificate chain (leaf first) and its private key.

@@ -1,5 +1,5 @@
-// Limits the open connections of one listener; each connection holds one place. Remote hosts share a pool of places,
-// and no single host can exhaust it. Local processes have a separate pool. Thread-safe.
+// Limits the open connections of one listener; each connection holds one slot ("place"). Remote hosts share a pool of
+// slots that no single host can exhaust. Local processes have a separate pool. Thread-safe.
 import NIOCore
 import Synchronization
 

@@ -1,4 +1,4 @@
-// Places that clients share: queries, connections. Pure.
+// A fixed number of slots, such as queries or connections, shared fairly among clients. No I/O.
 
 /// Limits each client to the number of places that are still free: a client that floods leaves places for all others,
 /// and a single client gets half of them.

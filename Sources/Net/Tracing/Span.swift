@@ -1,4 +1,4 @@
-// One piece of work with its beginning and end, and its form in the OpenTelemetry protocol (OTLP 1.x, protobuf). Pure.
+// A tracing span, and its encoding in the OpenTelemetry protocol (OTLP 1.x, protobuf). No I/O.
 import Protobuf
 
 package enum SpanValue: Sendable, Hashable, ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral {

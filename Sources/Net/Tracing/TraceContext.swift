@@ -1,5 +1,5 @@
-// The identity of a request on its way through several programs, as the header `traceparent` carries it (W3C Trace
-// Context). Pure. Text from clients that breaks the format gives nil: the request is then served without it.
+// The W3C Trace Context of a request, as the header `traceparent` carries it. A malformed header gives nil, and the
+// request is served without it. No I/O.
 
 /// The 128 bits that all spans of one trace share; never zero.
 package struct TraceID: Hashable, Sendable {

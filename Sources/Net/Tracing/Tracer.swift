@@ -39,7 +39,7 @@ package final class Tracer: Sendable {
     private static let pause = Duration.seconds(1)
     private static let pauseMax = Duration.seconds(30)
     private static let answerTime = TimeAmount.seconds(10)
-    /// The same when the process ends.
+    /// The response timeout during shutdown.
     private static let lastAnswerTime = TimeAmount.seconds(1)
 
     private struct Queue {

@@ -1,6 +1,5 @@
-// The interface between the kubelet and a container runtime. One implementation speaks CRI v1 (RuntimeClient.swift);
-// tests have others. Every call may fail, and none may be retried blindly: the next decision of a pod's
-// life tries again.
+// The protocol between the kubelet and a container runtime. `RuntimeClient` implements it with CRI v1, and tests have
+// fakes. Any call may fail, and none may be retried blindly: the pod's next sync decides what to do.
 
 /// Why the runtime refused or could not be asked. `code` is the gRPC status code.
 package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible {
@@ -35,7 +34,7 @@ package protocol ContainerRuntime: Sendable {
     func version() async throws(RuntimeError) -> RuntimeVersion
     func conditions() async throws(RuntimeError) -> [RuntimeCondition]
     func abilities() async throws(RuntimeError) -> RuntimeAbilities
-    /// The maker of the containers' control groups; nil when the runtime does not say.
+    /// The runtime's cgroup driver; nil if the runtime does not report it.
     func groupDriver() async throws(RuntimeError) -> GroupDriver?
     /// Returns the sandbox's id. `handler` is the RuntimeClass's handler, "" for the default.
     func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String

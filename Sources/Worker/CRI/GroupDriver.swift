@@ -1,5 +1,5 @@
-// The maker of the control groups of containers: the runtime itself, in the kernel's file system, or systemd. The
-// kubelet has to name pods' groups in the same way. An answer that a runtime does not give is unknown, no default.
+// Detects the runtime's cgroup driver, cgroupfs or systemd. The kubelet must name pods' cgroups in the same style. If
+// the runtime does not report a driver, the result is unknown and not a default.
 import API
 import Protobuf
 

@@ -76,8 +76,8 @@ extension RuntimeVersion {
         name == "docker" ? .none : (isFrom(2, 1) ? .byRuntime : .byKubelet)
     }
 
-    /// Whether containers get devices by name (CDI): containerd from 1.7 on, never through cri-dockerd. These start
-    /// containers without a word and without the devices.
+    /// Whether the runtime supports CDI devices. containerd does from 1.7 on, and cri-dockerd never. Without support, a
+    /// runtime silently starts the container without its devices.
     package var hasNamedDevices: Bool { name != "docker" && isFrom(1, 7) }
 
     /// True for other runtimes than containerd.

@@ -1,5 +1,5 @@
-// The form in which the kubelet describes the protobuf messages that it receives from container runtimes and device
-// plugins: one `read` that stores the fields it knows.
+// The protocol for decoding the protobuf messages of container runtimes and device plugins. A message implements one
+// method, `read`, which stores the fields that it knows.
 import Protobuf
 
 /// A message that is read field by field; unknown fields are skipped.

@@ -1,4 +1,4 @@
-// The features that a container runtime reports. An older runtime reports none, and has none of these.
+// The optional features that a container runtime reports. An older runtime reports none, and is assumed to have none.
 import Protobuf
 
 /// The features of one handler, which a RuntimeClass names; "" is the default one.

@@ -1,4 +1,4 @@
-// Lets others count the calls of a runtime.
+// Wraps a `RuntimeClient` so that each call is reported, for metrics.
 
 extension RuntimeClient {
     /// The same client. `note` gets the name of each call that ends (`RunPodSandbox`), its duration and its success.

@@ -1,5 +1,5 @@
-// An image's files as something that can be mounted, for runtimes whose own mounts cannot name an image. CRI has no
-// call for that; containerd's own API, which the same socket serves, has. Field numbers are those of
+// Provides an image's files as a mount, for image volumes on runtimes that cannot mount images themselves. CRI has no
+// call for this, so it uses containerd's own snapshot API on the same socket. Field numbers are those of
 // `containerd.services.snapshots.v1`.
 import API
 import Protobuf

@@ -1,5 +1,5 @@
-// CRI v1 over gRPC: one short method a call. The transport is a closure so that this file knows no sockets;
-// `RuntimeClient.connect` (RuntimeConnection.swift) gives the real one.
+// The CRI v1 client, with one short method per gRPC call. The transport is a closure, so this file has no socket code;
+// `RuntimeClient.connect` in `RuntimeConnection.swift` provides the real one.
 import Protobuf
 
 /// A container runtime behind a CRI v1 socket.

@@ -1,6 +1,6 @@
-// containerd's own event stream: by it the end of a task is known at once instead of at the next look. An event is only
-// a hint: the next look at the runtime decides. With a runtime that lacks this service, the kubelet sees the end up to
-// a second later.
+// Subscribes to containerd's event stream, so that the kubelet notices a container's exit at once. An event only
+// triggers a poll of the runtime, which decides. Without this service, the kubelet notices an exit up to a second
+// later.
 import Logging
 import NetGRPC
 import Protobuf

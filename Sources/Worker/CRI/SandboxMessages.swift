@@ -132,7 +132,7 @@ package struct SandboxSecurity: Sendable, Equatable {
     }
 }
 
-/// The identity of a sandbox: the pod and how often its sandbox was made.
+/// The identity of a sandbox: its pod and attempt number.
 package struct SandboxMetadata: Sendable, Equatable, ProtobufMessage {
     package var name = ""
     package var uid = ""

@@ -1,7 +1,7 @@
-// Sends questions about names outside the zone to upstream servers: over UDP, or over TCP when the client came that
-// way. Each question has a socket of its own, hence a fresh port and a fresh number, and only a connected server's
-// answer to that very question counts. Servers are asked in order; one that stayed silent comes last for a while. The
-// number of questions is bounded, and shared fairly among clients.
+// Forwards DNS queries for names outside the cluster to upstream servers, over UDP, or over TCP if the client used TCP.
+// Each query has its own socket, with a fresh port and ID, and only the connected server's matching response is
+// accepted. Servers are tried in order, and one that timed out is tried last for a while. Concurrent queries are
+// limited, and shared fairly among clients.
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
-// Answers one question: from the zone, from the cache, or from upstream servers. Everything runs on one event loop,
-// except the arrival of upstream answers.
+// Resolves one DNS query: from the cluster's zone, from the cache, or from upstream servers. Everything runs on one
+// event loop, except the arrival of upstream responses.
 import NIOCore
 import NetDNS
 import Synchronization
@@ -7,7 +7,7 @@ import Synchronization
 /// A question with what its answer depends on.
 struct DNSRequest: Sendable {
     var query: DNSQuery
-    /// The client's address: places upstream are shared by it.
+    /// The client's address, by which the slots for forwarded queries are shared.
     var client: String
     var overTCP: Bool
     var reply: @Sendable ([UInt8]) -> Void

@@ -1,5 +1,4 @@
-// The zone's data about the cluster: services and their endpoints in a compact form, read from Service and
-// EndpointSlice trees.
+// Compact forms of Services and EndpointSlices, with only the fields that the cluster's DNS zone needs.
 import API
 
 /// The bytes of an address: 4 for IPv4, 16 for IPv6.

@@ -1,5 +1,5 @@
-// The zone, shared between the watches that feed it and the loop that answers. Until the watches have delivered
-// everything, a name that is not there may still come: questions wait for that moment.
+// Shares the DNS zone between the API watches that update it and the event loop that answers queries. Until the watches
+// have delivered their initial lists, a missing name may still appear, so queries wait.
 import NetDNS
 import Synchronization
 

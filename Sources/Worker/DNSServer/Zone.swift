@@ -1,6 +1,6 @@
-// The cluster's DNS zone as a value: services and endpoints in, answers out (the Kubernetes DNS specification, schema
-// version 1.1.0; where it leaves a choice, CoreDNS's). Pure: no sockets, no clock. It must never answer for names
-// outside the zone and its reverse addresses.
+// The cluster's DNS zone: it takes Services and endpoints, and answers queries. It follows the Kubernetes DNS
+// specification 1.1.0, and CoreDNS where that leaves a choice. It never answers for names outside the zone and its
+// reverse addresses. No I/O.
 import NetDNS
 
 /// The zone's answer to a question.

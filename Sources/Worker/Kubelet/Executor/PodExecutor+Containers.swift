@@ -1,6 +1,5 @@
-// Starting and stopping one container: image, configuration, creation, hooks. Event texts are upstream's.
-// Each start or kill is one straight line from top to bottom. It must never start a container whose configuration is
-// not complete.
+// Starts and stops one container: pulls the image, builds the configuration, creates the container and runs its hooks.
+// Event messages match the Kubernetes kubelet's. A container is never started with an incomplete configuration.
 import API
 import CRI
 import Logging

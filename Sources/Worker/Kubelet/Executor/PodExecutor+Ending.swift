@@ -1,5 +1,6 @@
-// Removes what is left of pods and containers: records of the runtime, volumes, logs, groups. A pod is over for the API
-// once none of its processes lives; records that the runtime or the kernel does not release are tried again after that.
+// Cleans up after pods and containers: runtime records, volumes, logs and cgroups. The API is told that a pod has ended
+// once none of its processes is alive. Anything that the runtime or the kernel cannot release yet is retried
+// afterwards.
 import API
 import CRI
 import Logging

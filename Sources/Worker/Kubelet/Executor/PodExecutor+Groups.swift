@@ -1,5 +1,6 @@
-// The control groups of pods: made before the sandbox, in the places that the runtime wants, and removed in every place
-// where an earlier driver had them. systemd takes its time, so all of it runs on threads that may wait.
+// Creates and removes pods' cgroups. A cgroup is created before the sandbox, at the path that the runtime's cgroup
+// driver expects, and is also removed from the paths of an earlier driver. Calls to systemd are slow, so all of this
+// runs on threads that may block.
 import API
 import CRI
 import Logging
@@ -8,7 +9,7 @@ import Pods
 import System
 
 extension PodExecutor {
-    /// The places of the pod's groups: its sandbox has them, or the next one will.
+    /// The cgroup paths of the pod: those of its current sandbox, or of the next one.
     func groups(of sandbox: Sandbox?) -> PodGroups {
         sandbox.map(groups.places) ?? groups.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
     }

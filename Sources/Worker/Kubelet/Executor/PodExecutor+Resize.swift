@@ -1,5 +1,5 @@
-// Puts new resources in place while the containers run. The pod's own group has no limit meanwhile, so that the kernel
-// refuses no step; containers that shrink go first, so that the sum never exceeds the promised resources.
+// Resizes a running pod in place. The pod's cgroup limit is lifted meanwhile, so that the kernel refuses no step.
+// Containers that shrink go first, so that the sum never exceeds the allocated resources.
 import API
 import CRI
 import Logging

@@ -1,5 +1,6 @@
-// Does what a pod's life asks for: each action becomes calls of the runtime, the file system and the API, and ends in
-// one outcome. It decides nothing and keeps nothing but the paths of volumes that it made.
+// Executes the actions that `PodLife` decides on. Each action becomes calls to the runtime, the file system and the
+// API, and ends in one outcome. The executor makes no decisions; its only state is the paths of the volumes that it
+// created.
 import API
 import CRI
 import Logging

@@ -1,5 +1,6 @@
-// Writes a pod's status: a merge patch of what changed, bound to the pod's uid, so that a later pod of the same name
-// never gets it. The object's version is the lock: the patch replaces all conditions, and others own some of them.
+// Writes a pod's status as a merge patch of the changes. The patch includes the pod's uid, so it never reaches a later
+// pod of the same name. It also includes the resourceVersion, because it replaces all conditions and other controllers
+// own some of them.
 import API
 import Pods
 

@@ -1,5 +1,5 @@
-// Looks at what the runtime has of this node's pods. Lists are cheap; the status of a container is asked only when the
-// list shows that it changed. Sandboxes and containers without our mark are invisible here.
+// Polls the container runtime for this node's sandboxes and containers. Listing is cheap; a container's full status is
+// fetched only when the list shows a change. Sandboxes and containers that Tern did not create are ignored.
 import CRI
 import Glibc
 import NodeHost
@@ -79,7 +79,7 @@ final class RuntimeObserver: Sendable {
         return name
     }
 
-    /// The container changed without another state: the next look asks for its status.
+    /// Marks a container as changed, so that the next poll fetches its status.
     func forget(_ id: String) { cache.withLock { $0.containers[id] = nil } }
 
     /// One container's status, with the message that it left behind.

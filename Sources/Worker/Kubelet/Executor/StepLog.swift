@@ -1,6 +1,6 @@
-// The steps of every pod's start on this node, with times to the microsecond: objects and events have whole seconds.
-// Served under `/steps/UID`, and sent as spans where a collector is configured. In memory only, with limits: the oldest
-// pods go first, and of a pod that starts again and again the first and the latest steps stay.
+// An in-memory log of the steps of each pod's start on this node, with microsecond timestamps (objects and events have
+// only seconds). It is served at `/steps/UID`, and exported as spans if a collector is configured. The oldest pods are
+// dropped first; for a pod that keeps restarting, the first and the latest steps are kept.
 import API
 import NodeHost
 import Pods

@@ -1,5 +1,5 @@
-// Gives pods with `hostUsers: false` their ranges of ids. Each range stands in its pod's directory, in upstream's
-// format, so that a new kubelet knows it; it is free again once the directory has been emptied.
+// Allocates user ID ranges to pods with `hostUsers: false`. Each range is stored in the pod's directory, in the
+// Kubernetes kubelet's format, so that it survives a restart. The range is free again once that directory is emptied.
 import API
 import CRI
 import Logging

@@ -1,5 +1,5 @@
-// Keeps processors for the containers that have some of their own: tells the runtime which processors each container
-// may use, and moves all others away. The grants stand in `<root>/cpu_manager_state`.
+// The static CPU manager. It tells the runtime which CPUs each container may use, and moves other containers off the
+// exclusively assigned ones. Assignments are stored in `<root>/cpu_manager_state`.
 import API
 import CRI
 import Logging
@@ -79,7 +79,7 @@ package final class ExclusiveCPUs: Sendable {
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         let (own, shared) = ledger.withLock { ($0.of(uid, container), $0.shared) }
         resources.processors = (own ?? shared).text
-        // The kernel would hold back a container that uses all of its processors without a pause.
+        // With a CPU quota, the kernel would throttle a container that fully uses its exclusive CPUs.
         if own != nil { resources.cpuQuota = 0 }
     }
 

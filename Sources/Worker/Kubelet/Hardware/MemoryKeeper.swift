@@ -1,5 +1,5 @@
-// Keeps the memory ledger on disk, in `<root>/memory_manager_state`, so that a kubelet that starts again knows which
-// NUMA nodes its containers have.
+// The memory manager's persistent state. It stores the assignments in `<root>/memory_manager_state`, so that a
+// restarted kubelet knows the NUMA nodes of its containers.
 import API
 import CRI
 import Logging

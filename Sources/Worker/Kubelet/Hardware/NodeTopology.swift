@@ -1,6 +1,5 @@
-// Gives a new pod what belongs to it alone: processors, memory of certain NUMA nodes, devices. With a topology policy
-// all of them come from the same nodes, and pods are served one after the other, because each choice depends on what is
-// left.
+// The topology manager: assigns exclusive CPUs, NUMA memory and devices to a new pod. With a topology policy they all
+// come from the same NUMA nodes, and pods are admitted one at a time, because each choice depends on what is left.
 import API
 import CRI
 import Logging

@@ -1,6 +1,6 @@
-// Devices that pods get through ResourceClaims: asks the drivers to prepare them before a pod's containers start, and
-// to release them when the last pod that uses a claim here has ended. Which device is whose was decided by the
-// scheduler.
+// The kubelet's part of dynamic resource allocation. It asks drivers to prepare a claim's devices before a pod's
+// containers start, and to release them when the last pod that uses the claim here has ended. The scheduler has already
+// allocated the devices.
 import API
 import Logging
 import NodeHost
@@ -26,7 +26,7 @@ package final class PodClaims: Sendable {
     private let drivers: ClaimDrivers
     private let logger: Logger
     private let state = Mutex(State())
-    /// One call for a claim after the other.
+    /// Serializes the driver calls for each claim.
     private let turns = Turns()
 
     init(rootDirectory: String, client: any ObjectClient, drivers: ClaimDrivers, logger: Logger) {

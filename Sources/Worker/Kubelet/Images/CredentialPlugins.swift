@@ -1,5 +1,5 @@
-// Asks the node's credential plugins (those of cloud registries, for one) who may pull an image. An answer serves as
-// long as the plugin says, for the image, its registry, or everything.
+// Runs the node's image credential plugins, such as those of cloud registries. A response is cached for the duration
+// and scope (image, registry or global) that the plugin specifies.
 import API
 import Logging
 import NodeHost

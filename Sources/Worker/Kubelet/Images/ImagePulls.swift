@@ -1,5 +1,5 @@
-// Pulls images: one pull at a time for an image with the same credentials, and a bounded number of pulls together where
-// the node says so. A pull that pods share goes on when one of them no longer waits.
+// Pulls images. Concurrent pulls of the same image with the same credentials are merged, and the number of parallel
+// pulls can be limited. A shared pull continues when one of its pods stops waiting.
 import CRI
 import NodeHost
 import Pods
