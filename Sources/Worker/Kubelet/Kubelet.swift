@@ -1,5 +1,5 @@
-// The node agent: starts its parts, joins them and stops them. Containers outlive it: stopping the kubelet stops no
-// container, and a kubelet that starts finds and keeps what runs.
+// The kubelet: creates, connects, starts and stops its components. Containers outlive it: stopping the kubelet stops no
+// container, and a new kubelet adopts those that are running.
 import API
 import CRI
 import Logging
@@ -32,11 +32,10 @@ package final class Kubelet: Sendable {
     /// Metrics of this kubelet; the worker may add its own.
     package let metrics: MetricsRegistry
 
-    /// `events` lets the kubelet see the end of a container at once; `onPodCIDRs` is called whenever the API names
-    /// (other) address ranges for this node's pods, `onHostPorts` whenever other ports of the node lead to pods, and
-    /// `onNetworkedPods` whenever other pods have a network, or other addresses or labels. No container starts before
-    /// `admitPod` has returned for its pod. The node's lease is renewed on `urgent`, through `leaseClient` where there
-    /// is one.
+    /// `events` lets the kubelet notice a container's exit at once. `onPodCIDRs` is called when the node's pod CIDRs
+    /// change, `onHostPorts` when the host ports change, and `onNetworkedPods` when the pods with a network, their
+    /// addresses or their labels change. No container starts before `admitPod` has returned for its pod. The node's
+    /// Lease is renewed on `urgent`, through `leaseClient` if given.
     package init(
         configuration: KubeletConfiguration, client: any ObjectClient, runtime: any ContainerRuntime,
         group: any EventLoopGroup,

@@ -1,5 +1,5 @@
-// Reads the kernel's table of UDP connections and removes single entries. An entry fixes the endpoint of a client at
-// its first packet, and lasts while the client goes on sending, even after the endpoint is gone.
+// Lists and deletes the kernel's conntrack entries for UDP. An entry pins a client to the endpoint of its first packet
+// for as long as the client keeps sending, even after that endpoint is gone.
 import API
 import CLinux
 import Glibc

@@ -1,4 +1,5 @@
-// The node's own addresses: those of Services that it answers itself, and those by which other machines know it.
+// Manages the node's own addresses: the Service addresses that it answers itself (API and DNS), and those by which
+// other machines reach it.
 import API
 import CLinux
 import Glibc

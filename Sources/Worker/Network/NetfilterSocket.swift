@@ -1,5 +1,5 @@
-// Hands a batch of nftables messages to the kernel, which takes all of it or nothing. The batch is one message to the
-// socket, however long it is: that is what makes it one transaction.
+// Sends a batch of nftables messages to the kernel over netlink. The whole batch is one socket message, however long,
+// which makes it one atomic transaction.
 import API
 import CLinux
 import Glibc

@@ -1,6 +1,6 @@
-// The kernel's side of the overlay between nodes: VXLAN device, neighbours, forwarding entries and routes follow from
-// the plan in OverlayPeer.swift. One tunnel carries both families. It touches only its own device and the routes over
-// it, and gets out of the way of another program's tunnel with the same number.
+// Configures the pod overlay network in the kernel: the VXLAN device, neighbours, forwarding entries and routes,
+// according to the plan in `OverlayPeer.swift`. One tunnel carries both IP families. It touches only its own device and
+// routes, and picks another VNI if another program's tunnel has the default one.
 import API
 import CLinux
 import Glibc

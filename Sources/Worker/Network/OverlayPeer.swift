@@ -1,6 +1,6 @@
-// The plan of the overlay between nodes, as values: what each node says of itself in its Node, and what has to change in
-// the kernel when nodes do. A range of pod addresses a node and family; the tunnel endpoint's MAC follows from the pod
-// network, so that it needs no exchange.
+// Plans the pod overlay network: what each Node says about itself, and which kernel entries must change when nodes do.
+// Each node has one pod CIDR per IP family. The MAC of its tunnel endpoint is derived from its pod CIDR, so nodes need
+// not exchange it.
 import API
 
 /// A node as the overlay sees it.

@@ -1,5 +1,5 @@
-// Ranges of which no two overlap. Ranges either contain each other or have nothing in common, so that a few look-ups
-// tell for each new one, however many there are: a cluster has thousands of nodes.
+// A set of non-overlapping CIDRs. Two CIDRs are either nested or disjoint, so a few lookups detect an overlap, even
+// with thousands of nodes.
 import API
 
 struct RangeBook {

@@ -1,5 +1,5 @@
-// The addresses behind a name that lead to other machines. A program that connects for others must not let them reach
-// what listens for this machine alone, however they write its address: the numbers decide, after the name is resolved.
+// Resolves a host name and keeps only the addresses of other machines. A proxy must not let its clients reach services
+// that listen only locally, so it checks the resolved addresses and not the name.
 import API
 import CLinux
 import Glibc

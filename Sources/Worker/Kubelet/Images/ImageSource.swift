@@ -1,5 +1,5 @@
-// Brings the image of a container: pull policy, credentials, and whether the pod may use an image that is on the node
-// already. Messages are upstream's.
+// Provides a container's image. It applies the pull policy, finds credentials, and checks whether the pod may use an
+// image that is already on the node. Messages match the Kubernetes kubelet's.
 import API
 import CRI
 import Logging
@@ -15,7 +15,7 @@ package struct ImageError: Error, Sendable, Equatable {
 }
 
 package final class ImageSource: Sendable {
-    /// Tells of an event: isWarning, reason, message.
+    /// Records an event: isWarning, reason, message.
     package typealias Tell = @Sendable (Bool, String, String) -> Void
 
     private static let nodeConfigurationBytesMax = 1 << 20
@@ -229,8 +229,9 @@ extension ImageSource {
         }
     }
 
-    /// Images that others brought to the node are for all pods; those that were pulled with a pod's credentials are
-    /// not. A container that had its image may have it again, also when the registry or the masters are away.
+    /// Whether a pod may use an image that is on the node. Preloaded images are open to all pods; those pulled with a
+    /// pod's credentials are not. A restarting container may reuse its image, even while the registry or the masters
+    /// are unreachable.
     private func isAllowed(
         _ image: Image, _ name: String, _ pod: JSON, _ earlier: @Sendable () async -> String?
     ) async -> Bool {
@@ -257,8 +258,7 @@ extension ImageSource {
         }
     }
 
-    /// Takes over pulls that an earlier kubelet did not see the end of: their images are open to pods that can pull
-    /// them.
+    /// Adopts pulls that a restart of the kubelet interrupted. Their images are open only to pods that can pull them.
     package func restore() async {
         do {
             for (note, name) in try pulled.withLock({ records throws(FileError) in try records.interrupted() }) {

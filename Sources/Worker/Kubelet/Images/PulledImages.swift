@@ -1,5 +1,5 @@
-// Remembers, across restarts, which images this kubelet pulled itself, and which pods may use them: only those images
-// may ever be removed to make room. One file an image in `<root>/pulled-images`; one from an earlier version is empty.
+// Records on disk which images this kubelet pulled, and which pods may use them. Only these images may be
+// garbage-collected. There is one file per image in `<root>/pulled-images`; files from earlier versions are empty.
 import API
 import Pods
 import System

@@ -1,5 +1,6 @@
-// The one loop that owns the node's pods: it drains a mailbox, feeds NodePods, and starts what NodePods decides.
-// Effects run as tasks and answer into the mailbox; nothing else touches the state. It never waits for an effect.
+// The kubelet's main loop, which alone owns the state of the node's pods. It drains a mailbox, feeds the messages to
+// `NodePods`, and starts the actions that it returns. Actions run as tasks and post their results to the mailbox; the
+// loop never waits for one.
 import API
 import CRI
 import Logging
@@ -66,7 +67,7 @@ package final class KubeletLoop: Sendable {
     package var counts: KubeletFigures { figures.withLock { $0 } }
 
     package func tell(_ news: PodNews) { post.yield(.news(news)) }
-    /// Looks at the runtime now instead of at the next second.
+    /// Polls the runtime now instead of at the next second.
     package func look() { post.yield(.look) }
     /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }

@@ -1,4 +1,4 @@
-// The kubelet's own figures under upstream's metric names.
+// The kubelet's Prometheus metrics, with Kubernetes' names.
 import API
 import CRI
 import NetHTTP

@@ -1,5 +1,5 @@
-// Looks at the folder of manifests every second and reports the static pods in it. The path may also name one file. A
-// path that is absent means no pods; one that cannot be read says nothing, and the pods stay.
+// Polls the static pod directory every second, and reports the pods in it. The path may also be a single file. A
+// missing path means no pods; if the path is unreadable, the pods stay as they are.
 import API
 import Glibc
 import Logging

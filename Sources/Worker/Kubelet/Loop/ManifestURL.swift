@@ -1,5 +1,5 @@
-// Asks a URL for manifests every 20 seconds and reports the static pods in the answer. While the server does not answer
-// with 200 the pods stay; an empty answer means that there are none. One bad pod of a list is left out alone.
+// Polls a URL for static pod manifests every 20 seconds. While the server does not return 200, the pods stay as they
+// are; an empty response means no pods. An invalid pod in a list is skipped without affecting the others.
 import API
 import Logging
 import NIOCore

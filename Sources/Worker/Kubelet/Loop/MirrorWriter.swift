@@ -1,4 +1,5 @@
-// Writes mirror pods. It must never take an ordinary pod that has the name of a static one for its mirror.
+// Creates and deletes the mirror pods of static pods. It must never mistake an ordinary pod with the same name for a
+// mirror.
 import API
 import Logging
 import Pods

@@ -1,6 +1,6 @@
-// Reports the pods that the API assigned to this node. While the API does not answer it reports nothing, and the pods
-// that run go on. It keeps no copy of them: `NodePods` holds them already. After a list, `NodePods` itself finds the pods
-// that the API no longer has, among them pods that an earlier kubelet started.
+// Watches the API for the pods that are assigned to this node. While the API is unreachable it reports nothing, and
+// running pods continue. It keeps no copy of the pods; `NodePods` has them, and after each list works out which ones
+// the API no longer has.
 import API
 import Logging
 import Pods

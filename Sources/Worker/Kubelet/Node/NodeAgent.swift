@@ -1,6 +1,6 @@
-// Keeps the Node object: registers it, reports its status, and tells the network layer the pod CIDR. Its lease is
-// renewed apart from that (`NodeLease`). The node is ready only while the runtime and its network are. It must never
-// give up: the API may be away for hours.
+// Maintains the Node object: registers it, reports its status, and passes the pod CIDR to the network layer.
+// `NodeLease` renews the Lease separately. The node is ready only while the runtime and its network are. It retries
+// forever, because the API may be down for hours.
 import API
 import CRI
 import Logging
@@ -173,8 +173,8 @@ package final class NodeAgent: Sendable {
         events.record(reference, reason: reason, message: "Node \(name) status is now: \(reason)", through: client)
     }
 
-    /// A copied disk has the node's certificate too. Then each pod of the node runs on both machines, and the status that
-    /// this one wrote is replaced by the other's.
+    /// Reports that another machine acts as this node, for example from a cloned disk. Each pod then runs on both
+    /// machines, and they overwrite each other's status.
     private func tellTwin(_ node: JSON, _ now: Nanoseconds) {
         let boot = node["status", "nodeInfo", "bootID"]?.string ?? ""
         guard !boot.isEmpty, !facts.bootID.isEmpty, boot != facts.bootID else { return }

@@ -1,5 +1,5 @@
-// Renews the node's lease, by which the masters know that the node lives. A renewal that fails or gets no answer is
-// tried again soon, so that a change of leaders costs as little of the lease's duration as possible.
+// Renews the node's Lease, its heartbeat to the masters. A failed renewal is retried soon, so that a leader change uses
+// up as little of the Lease's duration as possible.
 import API
 import Logging
 import NIOCore

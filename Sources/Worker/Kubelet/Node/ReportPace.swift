@@ -1,5 +1,5 @@
-// How soon the node is reported again after the API did not take its status: within a second while the cluster starts
-// or changes its leader, more and more slowly when the API refuses the status, since it will refuse it again. Pure.
+// The retry delay after a failed update of the node's status. It is under a second while the cluster starts or changes
+// its leader. It grows when the API rejects the status, because a retry would be rejected too. No I/O.
 import Pods
 
 package struct ReportPace: Sendable, Equatable {

@@ -1,6 +1,6 @@
-// Whether the runtime lets the node count as ready. A value: what was seen and when goes in, the problem in upstream's
-// words comes out. A runtime that is silent for a moment (it is being restarted or updated) does not make the node
-// unready, since its pods live on; what the runtime itself says is wrong counts at once.
+// Decides from the container runtime's health whether the node is ready. A short outage, such as a restart of the
+// runtime, does not make the node unready, because its pods keep running. A problem that the runtime itself reports
+// counts at once. No I/O: the time is an argument.
 import CRI
 import Pods
 

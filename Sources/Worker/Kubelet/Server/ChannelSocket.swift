@@ -1,5 +1,5 @@
-// A WebSocket whose messages belong to numbered channels (`channel.k8s.io` and its kin): one byte names the channel.
-// Clients that cannot send bytes use text instead: the character `0` + channel, then base64.
+// A WebSocket whose messages belong to numbered channels (`channel.k8s.io` and its variants): one byte names the
+// channel. Clients that cannot send bytes use text instead: the character `0` + channel, then base64.
 import API
 import NIOCore
 import NetHTTP

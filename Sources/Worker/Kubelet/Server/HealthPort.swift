@@ -1,5 +1,4 @@
-// `/healthz` for programs of this machine, which ask without credentials whether the kubelet works: 127.0.0.1:10248 of
-// every Kubernetes node.
+// The kubelet's unauthenticated health endpoint, `/healthz` on 127.0.0.1:10248, as on every Kubernetes node.
 import Logging
 import NIOCore
 import NetHTTP

@@ -1,6 +1,6 @@
-// Authenticates and authorises the kubelet's callers: a verified client certificate or a token that the API confirms,
-// then a question to the API whether the caller has the right. Anonymous calls are refused. Answers are kept for
-// seconds, within a limit.
+// Authenticates and authorizes requests to the kubelet. The caller needs a verified client certificate or a token that
+// passes a TokenReview; a SubjectAccessReview then checks its permission. Anonymous requests are refused. Results are
+// cached for a few seconds.
 import API
 import NetHTTP
 import NetPKI

@@ -1,5 +1,5 @@
-// The kubelet's endpoint that a request means, and the rights that it needs: subresources of `nodes`. Pure. All rights
-// are defined in this one place. An unknown path must never lead to an endpoint.
+// Maps a request path to a kubelet endpoint and to the permissions that it needs (subresources of `nodes`). All of the
+// kubelet's permissions are defined here. An unknown path never reaches an endpoint. No I/O.
 import NetHTTP
 
 package enum KubeletRoute: Sendable, Equatable {

@@ -1,5 +1,6 @@
-// `/containerLogs`: finds the attempt that is meant and streams its file. The answers for containers that have no log
-// yet are upstream's, since kubectl shows them. It must never hold the file open for a client that is gone.
+// The kubelet's `/containerLogs` endpoint: finds the requested container attempt and streams its log file. The errors
+// for containers without a log match Kubernetes', because kubectl shows them. The file is closed when the client
+// disconnects.
 import API
 import CRI
 import NetHTTP

@@ -1,4 +1,5 @@
-// The usage of the node's pods, for scrapers and for `kubectl top`. The folder `Stats` collects and formats it.
+// The kubelet's endpoints for resource usage, used by Prometheus and `kubectl top`. The code in `Stats` collects and
+// formats the data.
 import API
 import CRI
 import Logging

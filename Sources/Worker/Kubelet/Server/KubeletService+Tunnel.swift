@@ -1,5 +1,5 @@
-// CONNECT: masters have no route to pods, and reach them through the kubelet of their node. It is for masters alone,
-// and leads to the pods of this node alone: whatever else a node can reach stays out of reach.
+// The kubelet's CONNECT endpoint. Masters have no route to pods, so they tunnel through the kubelet of the pod's node.
+// Only masters may use it, and only to reach pods on this node.
 import API
 import NetHTTP
 import NetPKI

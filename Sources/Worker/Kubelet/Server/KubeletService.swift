@@ -1,5 +1,6 @@
-// The kubelet's HTTPS server on port 10250: authenticate, authorise, then one handler for each endpoint. Each request
-// has a task of its own: only the API server and a few scrapers call here.
+// The kubelet's HTTPS server on port 10250. It authenticates and authorizes a request, then calls the endpoint's
+// handler. Each request gets its own task, which is affordable because only the API server and a few scrapers call
+// here.
 import API
 import CRI
 import Logging

@@ -1,4 +1,4 @@
-// The options in the query of a log request. Pure. It must never guess: a value that is no number is refused.
+// Parses the query parameters of a container log request. An invalid number is an error. No I/O.
 import NetHTTP
 import Pods
 

@@ -1,5 +1,5 @@
-// Streams a container's log: the wanted end of the file, then what comes, across rotation, until the container is dead.
-// It never holds more than one block of the file, and waits when the client does not read.
+// Streams a container's log: the requested tail, then new output, across rotations, until the container exits. It holds
+// at most one block of the file in memory, and waits for a slow client.
 import Glibc
 import NIOCore
 import NetHTTP

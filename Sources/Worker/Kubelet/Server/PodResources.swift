@@ -1,6 +1,6 @@
-// `pod-resources/kubelet.sock`: which devices, processors and memory each container has for itself, for programs of this
-// node. Exporters of GPU metrics name pods by it, and Multus finds the network cards of a pod (PodResources v1, KEP-606).
-// Its answers come from the ledgers by which the kubelet gives these things; it changes nothing.
+// The PodResources v1 API (KEP-606) on `pod-resources/kubelet.sock`. It tells local programs, such as GPU metric
+// exporters and Multus, which devices, CPUs and memory each container has. It only reads the kubelet's allocation
+// records.
 import API
 import Logging
 import NIOCore

@@ -1,5 +1,6 @@
-// Ports of a pod over WebSocket channels, as the Python and JavaScript clients ask for them: two channels a port, data
-// and errors, each of which begins with the port's number. The runtime's streaming server speaks SPDY streams instead.
+// Bridges port-forwarding from WebSocket channels, as the Python and JavaScript clients use them, to the SPDY streams
+// of the runtime's streaming server. Each port has two channels (data and errors), and each channel begins with the
+// port number.
 import NIOCore
 import NetHTTP
 import Synchronization

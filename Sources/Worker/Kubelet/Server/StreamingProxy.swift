@@ -1,5 +1,5 @@
-// Between the API server and the runtime's streaming server: exec, attach and port-forward sessions, and plain
-// connections to pods for masters. Bytes are passed on with back-pressure; nothing is kept.
+// Proxies exec, attach and port-forward sessions between the API server and the runtime's streaming server, and tunnels
+// masters' connections to pods. Bytes are forwarded with backpressure and never stored.
 import API
 import CRI
 import Logging

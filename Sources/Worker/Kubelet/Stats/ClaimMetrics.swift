@@ -1,6 +1,5 @@
-// `kubelet_volume_stats_*`: how full the file system behind each claim is, by which alerts find volumes that fill up.
-// Raw devices have no file system. A volume on a dead server is left out until its server answers, and never delays the
-// others for long.
+// The metrics `kubelet_volume_stats_*`: how full the file system of each PersistentVolumeClaim is. Block volumes have
+// none. A volume on an unresponsive server is left out until the server is back, and never delays the others for long.
 import API
 import Glibc
 import Logging

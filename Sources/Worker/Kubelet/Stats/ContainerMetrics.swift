@@ -1,7 +1,6 @@
-// `/metrics/cadvisor`: the groups of the kernel as dashboards for Kubernetes expect them. Names and labels are
-// cAdvisor's and the kubelet's: `id` is the group's path, `name` the container's id; `container` is empty for groups
-// that hold several and for the sandbox, which carries the pod's network: so it is with containerd, and dashboards
-// count on it.
+// `/metrics/cadvisor`: cgroup metrics with cAdvisor's names and labels, which Kubernetes dashboards expect. `id` is the
+// cgroup path and `name` the container ID. As with containerd, `container` is empty for parent cgroups and for the
+// sandbox, which has the pod's network metrics.
 import CRI
 import NodeHost
 import Pods

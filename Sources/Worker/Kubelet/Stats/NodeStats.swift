@@ -1,5 +1,5 @@
-// The usage of the node, its pods and their containers at one moment, as values. The collector fills them; metrics, the
-// summary and eviction read them. A figure that is not known is nil, never a guess.
+// A snapshot of the resource usage of the node, its pods and their containers. `StatsCollector` fills it; metrics, the
+// summary API and eviction read it. An unknown value is nil.
 import CRI
 import NodeHost
 import Pods

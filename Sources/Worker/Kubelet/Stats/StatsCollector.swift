@@ -1,6 +1,5 @@
-// Collects the usage of this node's pods: groups of the kernel, network namespaces, the runtime's figures about
-// writable layers, and the disk. One collection serves all callers within a second. It must never block its callers on
-// a user's disk.
+// Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
+// and the disk. One collection serves all callers for a second. A slow user volume must never block a caller.
 import API
 import CRI
 import Logging

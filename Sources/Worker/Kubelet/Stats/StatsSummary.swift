@@ -1,4 +1,4 @@
-// `/stats/summary`: the same figures as one object, as upstream's `stats/v1alpha1` names them.
+// `/stats/summary`: the node's resource usage as one JSON object, in the format of Kubernetes' `stats/v1alpha1`.
 import API
 import CRI
 import NodeHost

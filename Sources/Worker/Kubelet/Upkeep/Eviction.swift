@@ -1,6 +1,6 @@
-// Decides which pods are evicted: those beyond limits of their own, and, when the node runs short of a resource, the
-// one that exceeds its requests most. A value: figures and the time go in, conditions and victims come out. Order,
-// messages and conditions are upstream's; critical pods are never victims.
+// The kubelet's eviction logic. It evicts pods that exceed their own storage limits and, when the node is short of a
+// resource, the pod that exceeds its requests most. Order, messages and conditions follow Kubernetes, and critical pods
+// are never evicted. No I/O: usage and time are arguments.
 import API
 import NodeHost
 import Pods

@@ -1,5 +1,5 @@
-// Checks every ten seconds whether pods or the node exceed their limits, and has the loop evict pods. On a full disk
-// unused images go first.
+// Checks every ten seconds whether pods or the node exceed their limits, and tells the kubelet's loop which pods to
+// evict. On a full disk, unused images are removed first.
 import API
 import CRI
 import Logging

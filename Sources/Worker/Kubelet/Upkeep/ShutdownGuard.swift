@@ -1,5 +1,5 @@
-// Holds back the machine's shutdown until the node's pods have ended in their order. Without systemd's login manager
-// the worker goes on: pods then end with the machine.
+// Graceful node shutdown: delays the machine's shutdown until the node's pods have terminated in priority order.
+// Without systemd-logind the worker still runs, and pods stop with the machine.
 import API
 import Logging
 import NodeHost

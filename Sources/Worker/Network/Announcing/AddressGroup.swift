@@ -1,6 +1,7 @@
-// Which worker of a network answers for each address of a load balancer. Every worker tells in beacons what it can
-// serve, and all apply the same rule to the same beacons: the highest of those that can serve an address has it. No
-// master takes part. Pure: time is an argument, and the caller sends what `advance` returns.
+// Elects the worker that announces each load balancer address on a network. Every worker broadcasts beacons with the
+// addresses that it can serve. All apply the same rule to them: of the workers that can serve an address, the one with
+// the highest hash announces it. Masters take no part. No I/O: the time is an argument, and the caller sends the frames
+// that `advance` returns.
 import API
 
 /// The workers on one network, as one of them sees them.
@@ -95,8 +96,8 @@ package struct AddressGroup: Sendable {
         return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
     }
 
-    /// Everything that was received must have been heard before: a worker that was held up would else give up others
-    /// whose beacons wait.
+    /// Process all received beacons before calling this. Otherwise a worker that was stalled would declare others dead
+    /// whose beacons are still queued.
     package mutating func advance(now: Int64) -> Ready {
         var ready = Ready()
         for (source, peer) in peers where now - peer.heard >= Self.silenceMilliseconds {

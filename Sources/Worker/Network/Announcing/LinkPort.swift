@@ -1,5 +1,5 @@
-// ARP packets, neighbour discovery and beacons of one device, as whole frames: the kernel answers only for addresses
-// that the node has.
+// Raw Ethernet sockets on one network device, for ARP, IPv6 neighbour discovery and the workers' beacons. They are
+// needed because the kernel answers only for addresses that the node has.
 import API
 import CLinux
 import Glibc
@@ -38,8 +38,8 @@ package final class LinkPort {
 
     package var descriptors: [Int32] { [beacons, arp] + (discovery.map { [$0.frames] } ?? []) }
 
-    /// Has the device hear questions for the address, or no longer. ARP's go to all machines, but those for an IPv6
-    /// address to a group, which device and switches must know.
+    /// Subscribes the device to queries for an address, or unsubscribes it. ARP requests are broadcast, but IPv6
+    /// solicitations go to a multicast group that the device must join.
     package func hear(_ address: IPAddress, _ isHeld: Bool) throws(NetlinkError) {
         guard address.family == .v6 else { return }
         let sockets = if let discovery { discovery } else { try openDiscovery() }

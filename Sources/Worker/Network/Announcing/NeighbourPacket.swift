@@ -1,6 +1,5 @@
-// A machine asks which link address belongs to an IP address, or tells that one belongs to it: ARP for IPv4 (RFC 826,
-// announcements: RFC 5227), neighbour discovery for IPv6 (RFC 4861). Pure. Bytes from the network that are no such
-// packet give nil.
+// An address resolution packet, which asks for or announces the MAC address of an IP address: ARP for IPv4 (RFC 826,
+// RFC 5227), or neighbour discovery for IPv6 (RFC 4861). Parsing other bytes gives nil. No I/O.
 import API
 
 package struct NeighbourPacket: Hashable, Sendable {

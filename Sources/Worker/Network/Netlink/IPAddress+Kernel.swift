@@ -1,5 +1,5 @@
-// Addresses and ranges as the kernel and nftables' scripts take them, and those that no Service and no endpoint may
-// have. Rules, routes and tables are made for one family, by the same code.
+// Formats addresses and ranges for netlink and for nftables scripts, and identifies the special addresses that no
+// Service or endpoint may have. The same code serves both IP families.
 import API
 import Glibc
 

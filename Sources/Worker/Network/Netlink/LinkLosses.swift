@@ -1,6 +1,6 @@
-// Learns from the kernel when a device lost something: a route or an address that another program removed, or all of
-// them, since the device went down or is gone. A look without news costs one system call, however large the cluster is.
-// It only tells that something happened: what is missing is for its caller to find out.
+// Listens to netlink notifications for a device losing routes or addresses, because another program removed them or the
+// device went down. A check without changes costs one system call, whatever the cluster's size. It reports only that
+// something was lost; the caller finds out what.
 import CLinux
 import Glibc
 

@@ -1,4 +1,4 @@
-// The addresses of the node's devices, of both families.
+// Netlink operations on the IPv4 and IPv6 addresses of the node's network devices.
 import API
 import CLinux
 import Glibc

@@ -1,4 +1,5 @@
-// Routes to the pods of other nodes, and the neighbours and forwarding entries behind them, of both families.
+// Netlink operations on the routes to other nodes' pods, and on the neighbour and VXLAN forwarding entries behind them,
+// for both IP families.
 import API
 import CLinux
 import Glibc

@@ -1,4 +1,4 @@
-// The devices that the overlay needs, each step as one function over netlink: idempotent, in the caller's network
+// Netlink operations on the network devices that the overlay needs. Each is idempotent and acts in the caller's network
 // namespace.
 import API
 import CLinux

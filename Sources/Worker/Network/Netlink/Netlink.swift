@@ -1,6 +1,6 @@
-// Route netlink in small: builds requests (links, addresses, neighbours, forwarding entries, routes), sends them, reads
-// the answers. The socket is synchronous and belongs to its caller. Replies are checked for length; an error code
-// becomes a thrown error.
+// A minimal rtnetlink client: builds requests (links, addresses, neighbours, forwarding entries, routes), sends them
+// and parses the replies. The socket is synchronous and belongs to its caller. Reply lengths are checked, and an error
+// code is thrown.
 import CLinux
 import Glibc
 

@@ -1,6 +1,5 @@
-// Two ends of a link in the node's own network: a packet that is sent at one end arrives at the other as a pod's packet
-// does, and goes through every rule of the machine. The link is there for one question, a few milliseconds. It carries
-// no packet of others.
+// A temporary veth pair for probing the machine's firewall. A packet sent at one end arrives at the other like a pod's
+// packet, and passes all of the machine's rules. The pair exists for a few milliseconds and carries no other traffic.
 import API
 import CLinux
 import Glibc

@@ -1,5 +1,5 @@
-// The first packet of a connection, as a whole Ethernet frame: a UDP packet without content, or a TCP SYN. Pure. Its
-// checksums are right, or connection tracking would call it invalid, which most firewalls drop.
+// Builds the packet of a firewall probe as an Ethernet frame: an empty UDP packet or a TCP SYN. Its checksums must be
+// correct, or conntrack would mark it invalid and most firewalls would drop it. No I/O.
 import API
 
 package struct ProbePacket: Hashable, Sendable {

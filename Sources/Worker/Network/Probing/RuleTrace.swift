@@ -1,5 +1,5 @@
-// Hears from the kernel which chains of nftables a packet passes and which one drops it. Chains of iptables, ufw and
-// firewalld are among them; only tables of the old kind (`iptables-legacy`) are not, and drop a packet without a word.
+// Reads the kernel's nftables trace, to see which chains a packet passes and which one drops it. That covers iptables,
+// ufw and firewalld too, but not `iptables-legacy`, whose drops are invisible.
 import CLinux
 import Glibc
 

@@ -1,5 +1,4 @@
-// How values stand in the bytes of a message of D-Bus. Lengths come from another process: every one is checked before
-// it is used.
+// The D-Bus wire encoding of values. The bytes come from another process, so every length is checked before use.
 
 struct BusWriter {
     var bytes: [UInt8] = []

@@ -1,5 +1,5 @@
-// A connection to a message bus of this machine (D-Bus), for one thread that may wait: calls, and signals that come in
-// between. It serves as long as the kubelet needs an answer, with a time limit for each.
+// A minimal blocking D-Bus connection for one thread. It makes method calls, each with a timeout, and queues the
+// signals that arrive in between.
 import CLinux
 import Glibc
 import System

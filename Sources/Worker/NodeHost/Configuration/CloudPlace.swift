@@ -1,5 +1,5 @@
-// The node's place with a cloud provider. A cloud controller that runs in the cluster finds the node there, gives it
-// its addresses, zone and region, and then removes the taint that kept pods away. Names are upstream's. Pure.
+// The node's settings for an external cloud provider. The cloud controller manager initializes the node with its
+// addresses, zone and region, and then removes the taint that keeps pods away. No I/O.
 import API
 
 package struct CloudPlace: Sendable, Equatable {

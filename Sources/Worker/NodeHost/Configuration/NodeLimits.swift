@@ -1,5 +1,5 @@
-// How much of the machine its pods may use, and how much of its disk their images and logs. Defaults are the kubelet's.
-// Pure.
+// The kubelet's resource limits: how much of the machine pods may use, and how much disk their images and logs may
+// take. Defaults match Kubernetes'.
 import API
 import Pods
 

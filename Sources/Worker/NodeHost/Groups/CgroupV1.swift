@@ -1,4 +1,4 @@
-// cgroup version 1: one hierarchy a controller, every group made in each of them.
+// The file layout of cgroup v1: one hierarchy per controller, with every cgroup created in each of them.
 import CRI
 import System
 

@@ -1,4 +1,4 @@
-// cgroup version 2: one hierarchy, whose controllers are passed on from each group to those below it.
+// The file layout of cgroup v2: a single hierarchy, in which each cgroup delegates controllers to its children.
 import CRI
 import Pods
 import System

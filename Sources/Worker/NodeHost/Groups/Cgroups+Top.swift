@@ -1,7 +1,6 @@
-// The top of a cgroup v2 hierarchy that is only a part of the machine's, as a container has it: the kernel gives
-// controllers to the children of such a group only while the group itself has no processes, and a container's processes
-// begin there.
-// It must never move a process on a machine whose real top it sees: systemd owns that one.
+// Prepares the root of a cgroup v2 namespace, for a worker that runs in a container. The kernel delegates controllers
+// to child cgroups only while the parent has no processes, so the container's processes must move out of it first. It
+// never moves processes in the machine's real root cgroup, which systemd owns.
 import Glibc
 import System
 

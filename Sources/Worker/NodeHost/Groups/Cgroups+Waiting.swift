@@ -1,4 +1,4 @@
-// Changes of groups for callers that must not wait themselves.
+// Runs blocking cgroup changes on other threads, for async callers.
 import System
 
 extension Cgroups {

@@ -1,7 +1,7 @@
-// The pods' cgroups: made before a pod's sandbox with the pod's own limits, changed by a resize, removed after it, and
-// read for metrics. A group whose name ends with `.slice` is a unit of systemd, which makes, limits and ends it; calls
-// then wait. `CgroupLayout` hides the differences between versions 1 and 2. Best effort where the kernel lacks a
-// controller; it must never touch a group outside `PodGroups.top`.
+// Manages the pods' cgroups: creates one with the pod's limits before its sandbox, updates it on a resize, removes it
+// afterwards, and reads it for metrics. A cgroup named `*.slice` is managed through systemd, and those calls block.
+// `CgroupLayout` hides the differences between v1 and v2. Missing controllers are tolerated. It never touches a cgroup
+// outside `PodGroups.top`.
 import CRI
 import Glibc
 import System

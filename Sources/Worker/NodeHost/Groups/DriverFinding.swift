@@ -1,6 +1,6 @@
-// Which program makes the control groups of containers, from all that tells of it. A value: what was seen and when goes
-// in, the driver or the reason why no pod can start comes out. Without evidence it is cgroupfs, as in all releases before:
-// where that is wrong, the first pod's error tells.
+// Determines the cgroup driver (cgroupfs or systemd) from the runtime's answer, the operator's flag, and errors of pod
+// starts. The result is the driver, or the reason why no pod can start. Without evidence it assumes cgroupfs; if that
+// is wrong, the first pod's error reveals it. No I/O.
 import CRI
 import Pods
 

@@ -1,5 +1,5 @@
-// How long the work of a group stood still because it lacked processors, memory or disk (PSI). Only cgroup version 2
-// has it, and kernels may be built or started without it.
+// Pressure stall information (PSI) of a cgroup: how long its tasks waited for CPU, memory or I/O. Only cgroup v2 has
+// it, and a kernel may have it disabled.
 
 package struct GroupPressure: Sendable, Equatable {
     package struct Stall: Sendable, Equatable {

@@ -1,5 +1,5 @@
-// The groups of the pods' QoS classes. The CPU weight of Burstable pods beside Guaranteed ones follows from the sum of
-// their requests; BestEffort pods get the CPU time that the others leave.
+// The cgroups of the QoS classes. The CPU weight of the Burstable class follows from the sum of its pods' requests;
+// BestEffort pods get the CPU time that is left.
 import API
 import CRI
 import Pods

@@ -1,5 +1,5 @@
-// The places of the pods' control groups as the runtime wants them now. It is asked at the start and again from time to
-// time, since its configuration may change while the worker runs.
+// Tracks the container runtime's cgroup driver, which determines the paths of pods' cgroups. The runtime is asked at
+// startup and then periodically, because its configuration may change.
 import CRI
 import Pods
 import Synchronization

@@ -1,5 +1,5 @@
-// A group's limits as properties of a slice, systemd's unit for a group of units. Pure. Names and values are those of
-// systemd.resource-control(5); version 1 of the kernel's interface has other ones for processor and memory.
+// Translates cgroup limits into the properties of a systemd slice, with the names and values of
+// systemd.resource-control(5). cgroup v1 uses different properties for CPU and memory. No I/O.
 import CRI
 import Pods
 

@@ -1,5 +1,5 @@
-// Units of systemd, made, changed and ended over D-Bus. Each call waits until systemd's job is over, with a time limit:
-// make them on threads that may wait. It must never touch a unit that the caller did not name.
+// Starts, changes and stops systemd units over D-Bus. Each call blocks until systemd's job has finished or timed out,
+// so use a thread that may block.
 import Pods
 import System
 

@@ -1,5 +1,5 @@
-// Compresses logs that were put aside: `0.log.20260101-120000` becomes `0.log.20260101-120000.gz`, as with the kubelet.
-// Blocking. Pods may change the folder: only regular files are read, and what has a new file's name is replaced.
+// Compresses rotated container logs: `0.log.20260101-120000` becomes `0.log.20260101-120000.gz`. The calls block. Pods
+// may modify the directory, so only regular files are read, and anything that has the new file's name is replaced.
 import Glibc
 import NIOCore
 import NetHTTP

@@ -1,7 +1,6 @@
-// Keeps container logs bounded: a file above the limit is put aside and the runtime opens a new one; the oldest go, and
-// all that are aside but the newest, which collectors of logs may still read, are compressed. The
-// runtime writes the files; after a rotation it must open the new file, or later lines are lost. Docker rotates its own
-// files, to which it makes links.
+// Rotates container logs. A file above the size limit is renamed, and the runtime is told to reopen the log; otherwise
+// later lines would be lost. The oldest files are deleted. All rotated files are compressed except the newest, which
+// log collectors may still be reading. Docker rotates its own files.
 import CRI
 import Glibc
 import Logging

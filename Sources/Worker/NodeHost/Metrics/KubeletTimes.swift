@@ -1,5 +1,4 @@
-// How long the kubelet's own work takes and how often it happens, under upstream's names: each part notes what it did
-// here.
+// Histograms and counters of the kubelet's own operations, with Kubernetes' metric names.
 import NetHTTP
 import Pods
 import Synchronization

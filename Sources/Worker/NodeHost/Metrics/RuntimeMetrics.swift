@@ -1,4 +1,4 @@
-// Counts the calls of the container runtime, under upstream's names.
+// Metrics of the calls to the container runtime, with Kubernetes' names.
 import NetHTTP
 
 package struct RuntimeMetrics: Sendable {

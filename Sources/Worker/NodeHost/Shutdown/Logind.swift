@@ -1,5 +1,5 @@
-// systemd's login manager, which shuts the machine down: it waits for programs that hold an inhibitor, for as long as
-// its settings allow, and tells everybody when a shutdown begins. Calls wait; make them on threads that may.
+// A client of systemd-logind. logind announces a shutdown, and delays it, up to its configured maximum, for programs
+// that hold an inhibitor lock. The calls block, so use a thread that may block.
 import Glibc
 import System
 

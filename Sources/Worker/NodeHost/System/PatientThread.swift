@@ -1,6 +1,5 @@
-// Runs file operations on paths that users name, each on a thread of its own: a path on a dead network file system
-// blocks its caller in the kernel, perhaps for ever. The threads that serve the rest of the worker must never wait for
-// one.
+// Runs a file operation on a user-supplied path on its own thread, with a timeout. A dead network file system can block
+// a thread in the kernel forever, and the worker's other threads must never be affected.
 import CLinux
 import Glibc
 import Synchronization

@@ -1,4 +1,4 @@
-// At most so many pieces of work at a time. Work that finds no place waits, in order.
+// An async counting semaphore. Work that finds no free slot waits, in order of arrival.
 import Synchronization
 
 package final class Places: Sendable {

@@ -1,5 +1,5 @@
-// Programs of the machine that the kubelet needs: helpers that mount, plugins that know credentials. This module starts
-// no process itself; the worker brings the way to do it.
+// The interface through which the kubelet runs external programs, such as mount helpers and credential plugins. This
+// module starts no process itself; the worker supplies the implementation.
 import Pods
 
 package struct ProgramRunner: Sendable {

@@ -1,5 +1,5 @@
-// The drivers of ResourceClaims on this node. `DriverRegistry` finds their sockets. The devices of a driver that stays
-// away are taken out of the API, since no pod could use them.
+// The DRA drivers (for ResourceClaims) that are registered on this node; `DriverRegistry` finds their sockets. When a
+// driver stays away, its ResourceSlices are deleted, because no pod could use its devices.
 import API
 import CRI
 import Logging

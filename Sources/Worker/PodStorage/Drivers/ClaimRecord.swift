@@ -1,6 +1,6 @@
-// The notes about claims whose devices are prepared on this node, one small file each. A note is on disk before a
-// driver is first called for the claim, and is deleted after the driver has released it: a kubelet that starts again
-// finds everything that an earlier one began.
+// On-disk records of the ResourceClaims whose devices are prepared on this node, one small file each. A record is
+// written before the first call to a driver, and deleted after the driver has released the claim. So a restarted
+// kubelet finds everything that was begun.
 import API
 import Glibc
 import System

@@ -1,5 +1,5 @@
-// Which devices the pods of this node have, one small file in each pod's directory: a kubelet that starts again must
-// not give them away a second time.
+// On-disk records of the devices that device plugins allocated to pods, one small file in each pod's directory. They
+// keep a restarted kubelet from allocating a device twice.
 import API
 import Pods
 import System

@@ -1,5 +1,5 @@
-// One CSI driver behind its socket: a short method for each call. Every call may be repeated; the driver has to take
-// that. It must never decide when a call is due: `DriverVolumes` does.
+// The gRPC client of one CSI driver, with one short method per call. CSI requires every call to be idempotent.
+// `DriverVolumes` decides when to call.
 import API
 import CRI
 import NIOCore

@@ -1,5 +1,5 @@
-// The volumes of CSI drivers that this node uses, each with its pods. A value: it decides when a volume may be
-// unstaged, and makes the list of volumes in the Node's status.
+// Tracks which pods use each CSI volume on this node. It decides when a volume may be unstaged, and produces the list
+// of volumes for the Node's status. No I/O.
 
 package struct DriverLedger: Sendable, Equatable {
     private var users: [String: Set<String>] = [:]

@@ -1,7 +1,6 @@
-// Where volumes of CSI drivers are on this machine, and the notes beside them. A note is on disk before the driver is
-// first called for a volume, and is deleted after the driver has released it: a kubelet that starts again finds
-// everything that an earlier one began. Directories and notes have upstream's names, since drivers' manifests mount
-// them.
+// The directories of CSI volumes on this machine, and the on-disk records beside them. A record is written before the
+// first call to the driver, and deleted after the driver has released the volume. So a restarted kubelet finds
+// everything that was begun. The paths match the Kubernetes kubelet's, because drivers' manifests mount them.
 import API
 import System
 

@@ -1,7 +1,7 @@
-// The CSI drivers of this node. A driver, or the helper beside it, makes a socket below `plugins_registry`; the kubelet
-// finds it, asks what it is, and tells the API and then the driver. When the socket goes, the driver has left. A driver
-// is never asked for volumes before it has said who it is. Drivers of claims and device plugins are found here too,
-// and handed on.
+// Plugin registration. A CSI driver, or its registrar sidecar, creates a socket in `plugins_registry`. The kubelet
+// finds it, queries the plugin, publishes the driver to the API, and confirms the registration. When the socket
+// disappears, the driver is deregistered. DRA drivers and device plugins register here too, and are passed on to their
+// own managers.
 import API
 import CRI
 import Glibc
@@ -16,7 +16,7 @@ import System
 
 package final class DriverRegistry: Sendable {
     private static let lookEvery = Duration.seconds(1)
-    /// The API may have lost what it was told: the Node was deleted, or somebody changed its labels.
+    /// The interval for republishing drivers, in case the Node was deleted or its labels were changed.
     private static let announceEvery: Nanoseconds = .seconds(300)
     private static let pluginsMax = 256
     /// Sockets may stand in directories of their own.
@@ -161,7 +161,7 @@ package final class DriverRegistry: Sendable {
         } catch {
             let text = (error as? VolumeError)?.message ?? "\(error)"
             logger.warning("a plugin is not registered", metadata: ["socket": "\(path)", "error": "\(text)"])
-            // When only the API does not answer, the plugin has done nothing wrong.
+            // If only the API is unreachable, the plugin is not at fault.
             if !(error is StatusError) { await tell(registrar, problem: text) }
             state.withLock { state in
                 guard var plugin = state.plugins[path], plugin.pin === pin else { return }
@@ -226,7 +226,7 @@ package final class DriverRegistry: Sendable {
 
 // The state that the API knows.
 extension DriverRegistry {
-    /// Makes the node's CSINode, and repeats what was said; in vain while the API does not answer.
+    /// Creates the node's CSINode and republishes all drivers. It fails while the API is unreachable.
     private func announceAll() async {
         let now = Clock.steady()
         let (drivers, left) = state.withLock { state in
@@ -261,7 +261,7 @@ extension DriverRegistry {
         try await client.patch(resource, namespace: nil, name: nodeName, subresource: nil, type: .merge, patch)
     }
 
-    /// Heartbeats change the Node too: a write that meets one is repeated.
+    /// Publishes a driver. The write is retried if it conflicts with a status update of the Node.
     private func announce(_ driver: DriverIdentity) async throws {
         try await turns.pass("") {
             for attempt in 0..<5 {

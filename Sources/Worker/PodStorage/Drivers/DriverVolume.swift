@@ -1,4 +1,4 @@
-// A volume of a CSI driver as a pod uses it, and the driver's wishes from its CSIDriver object. Values; pure.
+// A CSI volume as a pod uses it, and the settings from the driver's CSIDriver object. No I/O.
 import API
 import Pods
 

@@ -1,6 +1,6 @@
-// Volumes of CSI drivers for the pods of this node: attached, staged once a node, published to each pod, and all of
-// that back. Drivers take every call twice, so whatever an earlier kubelet began is simply done again or undone. A
-// volume is never unstaged while a pod has it, and never mounted before the API knows that this node uses it.
+// The lifecycle of CSI volumes on this node: wait for the attachment, stage once per node, publish to each pod, and the
+// reverse. CSI calls are idempotent, so after a restart any unfinished step is simply repeated or undone. A volume is
+// never unstaged while a pod uses it, and never mounted before the Node's status lists it as in use.
 import API
 import Glibc
 import Logging
@@ -229,7 +229,7 @@ package final class DriverVolumes: Sendable {
     }
 }
 
-// The way back.
+// Unpublishing and unstaging.
 extension DriverVolumes {
     /// Takes a pod's volumes from it, and from the node those that no other pod has. Its containers must have ended. An
     /// error means that a driver still has a volume of the pod: the call has to be repeated.

@@ -1,6 +1,6 @@
-// ConfigMaps and Secrets that pods of this node use. Those that volumes show are followed, each by a watch of its own,
-// since a node may only read objects that its pods name; others are read when needed and remembered for a short while.
-// When the API is away the last known value serves, so that a container can be restarted without it.
+// A cache of the ConfigMaps and Secrets that this node's pods use. Each one that is mounted as a volume has its own
+// watch, because a node may read only the objects that its pods reference. Others are fetched on demand and cached
+// briefly. While the API is unreachable, the last known value is used, so containers can still restart.
 import API
 import Pods
 import Synchronization

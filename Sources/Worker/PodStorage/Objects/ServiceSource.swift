@@ -1,5 +1,5 @@
-// The services of a namespace, for the environment of a container that is about to start. Read when needed and kept for
-// seconds; when the API is away what was read last serves, so that containers restart without it.
+// Provides a namespace's Services for the environment variables of a starting container. They are fetched on demand and
+// cached for a few seconds. While the API is unreachable, the last result is used, so containers can still restart.
 import API
 import CRI
 import Pods

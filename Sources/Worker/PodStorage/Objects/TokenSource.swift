@@ -1,5 +1,5 @@
-// Service account tokens of pods, asked for through TokenRequest, bound to the pod, renewed at four fifths of
-// their life.
+// Fetches and caches the service-account tokens of pods, through TokenRequest. Each token is bound to its pod, and
+// renewed after 80 % of its lifetime.
 import API
 import NetPKI
 import Pods

@@ -1,5 +1,5 @@
-// The authorities of ClusterTrustBundles that volumes of this node's pods show. The bundles are followed from the first
-// pod on that needs one; without the API the last known ones serve.
+// Provides the CA certificates of ClusterTrustBundles for projected volumes. The watch starts when the first pod needs
+// a bundle. While the API is unreachable, the last known bundles are used.
 import API
 import NetPKI
 import Synchronization

@@ -1,6 +1,6 @@
-// One small file in the directory of each pod: that the pod is this kubelet's, and which resources it was promised.
-// It outlives the kubelet. Another kubelet may keep its pods below the same root: a directory without our record is
-// never touched.
+// A small file in each pod's directory that marks the pod as this kubelet's, and records the resources allocated to it.
+// It survives restarts. Another kubelet may share the root directory, so a directory without this record is never
+// touched.
 import API
 import Pods
 import System
