@@ -1,5 +1,5 @@
-// Which endpoints take a service's traffic on this node: kube-proxy's rules for traffic policies, topology hints and
-// endpoints that end. Pure.
+// Selects the endpoints that receive a Service's traffic on this node, with kube-proxy's rules for traffic policies,
+// topology hints and terminating endpoints. No I/O.
 
 package struct EndpointChoice: Hashable, Sendable {
     /// For policy `Cluster`, and for pods and nodes under policy `Local` from outside.
@@ -17,7 +17,7 @@ package struct EndpointChoice: Hashable, Sendable {
         local = Self.orEnding(here.filter(\.isReady), here)
     }
 
-    /// Ready ones; when there is none, those that still serve while they end (KEP-1669).
+    /// The ready endpoints or, if there are none, the terminating ones that still serve (KEP-1669).
     private static func orEnding(_ ready: [ProxyEndpoint], _ all: [ProxyEndpoint]) -> [ProxyEndpoint] {
         ready.isEmpty ? all.filter { $0.isServing && $0.isTerminating } : ready
     }

@@ -1,6 +1,6 @@
-// Ports of the node that lead to one pod each (`hostPort`), as a table of their own for each address family: small,
-// made afresh at each change in one transaction. Host ports do not apply to Service addresses that the node answers
-// itself, although the routing table calls these local.
+// The nftables rules for `hostPort`. Each IP family has one small table, which is replaced in one transaction at each
+// change. Host ports do not apply to the Service addresses that the node answers itself, although these are local
+// addresses.
 import API
 import Network
 

@@ -1,4 +1,5 @@
-// The parts of the keys of sets and maps, with the numbers by which nftables' own program knows them.
+// The field types from which the keys of nftables sets and maps are built, with the type numbers that the `nft` program
+// uses.
 import API
 import Network
 

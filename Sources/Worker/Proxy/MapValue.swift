@@ -1,4 +1,4 @@
-// The value that the table's maps hold for a key, as a service asks for it and as the kernel has it.
+// The value of one key in the proxy's nftables maps, and its conversion to the kernel's elements.
 import Network
 
 package enum MapValue: Hashable, Sendable {

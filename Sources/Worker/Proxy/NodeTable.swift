@@ -1,6 +1,6 @@
-// The node's own table of each address family: it leads the addresses of the Services `kubernetes` and `kube-dns` to
-// the ports on which this worker answers them, so that ports 443 and 53 stay free for others, it keeps other machines
-// and pods away from 127.0.0.1. A second table drops what a pod sends with another address than its own.
+// The node's own nftables table, one per IP family. It redirects the Services `kubernetes` and `kube-dns` to this
+// worker's ports, so that ports 443 and 53 stay free for other programs. It also blocks other machines and pods from
+// 127.0.0.1. A second table drops packets that a pod sends with a spoofed source address.
 import API
 import Network
 

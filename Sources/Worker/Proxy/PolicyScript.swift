@@ -1,5 +1,5 @@
-// One address family's table for network policies: what the pods of this node may send and receive. A pod without an
-// entry is not restricted. Programs of the node itself reach all its pods, as probes need it; answers always pass.
+// Generates the nftables table that enforces NetworkPolicies for this node's pods, one per IP family. A pod without an
+// entry is unrestricted. The node's own processes can reach all its pods, which probes need, and replies always pass.
 import API
 import Network
 

@@ -1,5 +1,5 @@
-// The steps of a rule as the kernel runs them: load something into a register, compare it, look it up, act. Encoded as
-// nftables' own program encodes them, so that `nft list ruleset` prints the rules as text.
+// The expressions of an nftables rule as the kernel executes them: load into a register, compare, look up, act. They
+// are encoded as the `nft` program encodes them, so that `nft list ruleset` can print the rules.
 import API
 import CLinux
 import Network

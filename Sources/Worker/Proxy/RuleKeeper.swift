@@ -1,6 +1,6 @@
-// Keeps one address family's table in the kernel equal to the service state: one transaction for each round of changes,
-// as large as the changes are. When it is refused, or another program removed the table, the whole table is written
-// again, in one transaction too.
+// Keeps one IP family's Service table in the kernel in sync with the Services. Each batch of changes is one incremental
+// transaction. If the kernel refuses it, or another program has removed the table, the whole table is rewritten in one
+// transaction.
 import Logging
 import Network
 

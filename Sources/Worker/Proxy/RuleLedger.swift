@@ -1,6 +1,5 @@
-// The content of the kernel's table by service, and the transaction that a change of some services needs. When two
-// services ask for one address and port, the first claim holds, and the other service takes over when the first one
-// goes. Pure.
+// Mirrors the contents of the kernel's Service table, and computes the transaction for a change of some Services. If
+// two Services claim the same address and port, the first one wins, and the other takes over when it is gone. No I/O.
 import API
 import Network
 

@@ -1,5 +1,5 @@
-// The few kinds of rules in services' chains, as values: tests compare them, and the proxy finds changed chains by
-// them.
+// The few kinds of rules in a Service's nftables chains, as comparable values. The proxy compares them to find changed
+// chains.
 import API
 import CLinux
 import Network

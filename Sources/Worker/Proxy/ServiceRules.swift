@@ -1,7 +1,7 @@
-// One service as elements of the table's maps and as chains with rules: kube-proxy's behaviour for cluster, external
-// and balancer addresses, node ports, traffic policies, source ranges and affinity. Pure. Only services with affinity,
-// source ranges or external policy `Local` need chains of their own. Addresses and ports that no Service may take over
-// are left out here.
+// Translates one Service into nftables map elements and chains, with kube-proxy's behaviour for cluster, external and
+// load balancer addresses, node ports, traffic policies, source ranges and affinity. Only Services with affinity,
+// source ranges or `externalTrafficPolicy: Local` need their own chains. Reserved addresses and ports are left out. No
+// I/O.
 import API
 import Network
 

@@ -1,5 +1,6 @@
-// The fixed part of the proxy's table: where packets enter, the maps that say which chain a service has, and what is
-// masqueraded. Priorities are kube-proxy's, so that other programs' tables meet packets in the state that they expect.
+// The static part of the proxy's nftables table: the entry chains, the maps from Service addresses to chains, and
+// masquerading. Hook priorities match kube-proxy's, so that other programs' tables see packets in the state that they
+// expect.
 import API
 import CLinux
 import Network

@@ -1,4 +1,4 @@
-// Sets and maps of the service table, and their elements.
+// Encodes the declarations of the sets and maps in the proxy's nftables table, and their elements.
 import API
 import CLinux
 import Network

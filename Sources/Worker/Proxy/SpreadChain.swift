@@ -1,6 +1,6 @@
-// The chains that spread connections over endpoints. All Services with the same number of endpoints share one, and the
-// endpoints stand in maps of addresses: nftables validates chains again when a rule or a verdict changes, but not when
-// an address does. A packet finds its chain through the map of its Service's address or node port.
+// The nftables chains that balance connections over endpoints. All Services with the same number of endpoints share one
+// chain, and the endpoints are stored in maps. This makes updates cheap: nftables revalidates all chains when a rule or
+// a verdict changes, but not when an address in a map does.
 import API
 import CLinux
 import Network

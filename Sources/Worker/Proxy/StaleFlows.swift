@@ -1,6 +1,5 @@
-// Finds one family's UDP connections to endpoints that do not serve any more, by the present services and host ports:
-// kube-proxy's rule. Traffic policies do not matter: a change of them leaves connections alone, as it does with TCP.
-// Pure.
+// Finds the UDP conntrack entries that point to endpoints that no longer serve, by kube-proxy's rule. As with TCP, a
+// change of traffic policy leaves existing flows alone. No I/O.
 import API
 import Network
 

@@ -1,5 +1,6 @@
-// Answers on the node's networks for addresses of load balancers, and tells the other workers about it in beacons. One
-// thread owns the sockets and the groups: it must be on time while the rest of the worker is busy.
+// Announces load balancer addresses on the node's networks, with ARP and neighbour discovery, and exchanges beacons
+// with the other workers. A dedicated thread owns the sockets and the election state, so that beacons stay on time
+// while the worker is busy.
 import API
 import Glibc
 import Logging

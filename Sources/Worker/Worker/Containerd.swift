@@ -1,6 +1,6 @@
-// The worker's own containerd: its configuration, its start, its health. It is started in a session of its own and is
-// adopted by the host's pid 1, so that it (and every container) survives the worker's restart. Containers that others
-// made live elsewhere: our containerd has a root, a state directory and a socket of its own.
+// Configures, starts and supervises the worker's own containerd. It runs in its own session and is adopted by pid 1, so
+// it and all containers survive a restart of the worker. It has its own root, state directory and socket, separate from
+// any other containerd on the machine.
 import Glibc
 import Logging
 

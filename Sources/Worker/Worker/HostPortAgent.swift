@@ -1,5 +1,5 @@
-// Brings the kernel's table of host ports in line with what the kubelet says; what the kernel refuses is reported and
-// tried again. The table stays when the worker stops, so that ports lead to pods while it restarts.
+// Keeps the kernel's host port table in sync with the kubelet's list. A refused update is logged and retried. The table
+// stays when the worker stops, so that host ports work during a restart.
 import API
 import Logging
 import Network

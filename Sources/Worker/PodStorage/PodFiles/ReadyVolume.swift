@@ -1,4 +1,4 @@
-// A volume that containers can use, or why there is none.
+// The result of preparing a pod's volume: a `ReadyVolume` that containers can mount, or a `VolumeError`.
 
 /// A volume that can be mounted into containers.
 package struct ReadyVolume: Sendable, Equatable {

@@ -1,6 +1,5 @@
-// Gives the files of a volume to the group of its pod (`fsGroup`): every file becomes readable and writable for it, and
-// new files in the directories belong to it too. Other pods may write to the volume meanwhile: a path that leads out of
-// it is never touched.
+// Applies a pod's `fsGroup` to a volume: every file becomes readable and writable for the group, and new files inherit
+// it. Other pods may write to the volume meanwhile, so a path that leads out of it is never followed.
 import Glibc
 import NodeHost
 import System
@@ -23,7 +22,7 @@ enum VolumeOwnership {
                 if let file = try entry.open() { try give(file, group) }
                 return true
             }
-            // The root comes last: while it lacks the group, everything is looked at again.
+            // The root is changed last, so that an interrupted run is repeated in full.
             try give(root, group)
         }
     }

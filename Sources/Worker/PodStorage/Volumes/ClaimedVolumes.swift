@@ -1,6 +1,6 @@
-// Volumes behind claims: of CSI drivers, directories of this machine and of NFS servers. A directory that Tern's
-// provisioner promised is made when the first pod comes; others must be there. Its size is not enforced: a directory
-// can fill its disk.
+// Prepares the volumes behind PersistentVolumeClaims: CSI volumes, local directories and NFS shares. A directory of
+// Tern's own provisioner is created for its first pod; other directories must exist. Sizes are not enforced, so a
+// directory can fill its disk.
 import API
 import Glibc
 import NodeHost
@@ -14,7 +14,7 @@ package struct ClaimedVolumes {
     /// Mounts a directory of an NFS server with these options.
     private let mountShare: (JSON, [String]) async throws -> ReadyVolume
     private let uses: LocalVolumeUses
-    /// One pod after the other gives a volume's files to its group.
+    /// Serializes the `fsGroup` changes of a volume.
     private static let turns = Turns()
 
     package init(

@@ -1,7 +1,6 @@
-// Volumes that show an image, where the runtime's mounts cannot name one (containerd before 2.1): the image's files
-// are mounted below the pod's directory, and containers see them there as they see any other volume.
-// Each is kept by the runtime under the names of its pod and volume, so that a restarted kubelet finds it again. None
-// may outlive its pod.
+// Image volumes for runtimes that cannot mount an image themselves (containerd before 2.1). The image's files are
+// mounted under the pod's directory and passed to containers like any other volume. The runtime keeps each snapshot
+// under the names of its pod and volume, so that a restarted kubelet finds it. None may outlive its pod.
 import CLinux
 import CRI
 import Glibc

@@ -1,7 +1,6 @@
-// Removes the directories of volumes that no claim uses any more. The controller writes their names into an annotation
-// of the Node (`LocalStorage`); a name goes from there when its directory is gone. A directory stays while a container
-// of this node may use it, also one whose pod the API no longer has. It touches nothing but the directories of Tern's
-// provisioner.
+// Deletes the directories of released local volumes. The controller lists their names in an annotation of the Node
+// (`LocalStorage`), and a name is removed from it once its directory is gone. A directory stays while a container on
+// this node may use it, even if the API no longer has that pod. Only directories of Tern's provisioner are touched.
 import API
 import Logging
 import NodeHost

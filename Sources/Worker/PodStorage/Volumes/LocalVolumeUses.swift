@@ -1,5 +1,6 @@
-// Which pods of this node use a volume that is a directory here: an empty directory below each pod's own, which goes
-// after the pod's last container. So it also counts pods that the API no longer has, and outlives the kubelet.
+// Tracks which pods use each local volume, with an empty marker directory inside each pod's directory. The marker is
+// removed after the pod's last container. So the record survives a restart of the kubelet, and includes pods that the
+// API no longer has.
 import API
 import System
 

@@ -1,6 +1,6 @@
-// A pod's volumes on this node: made before its sandbox, refreshed while it runs, taken down after it.
-// Layout as upstream: <root>/pods/<uid>/volumes/kubernetes.io~<kind>/<name>. Effects only; what goes into the files is
-// decided in VolumeFiles.swift. It must never follow a link out of a volume.
+// Sets up a pod's volumes before its sandbox starts, refreshes them while it runs, and tears them down afterwards. The
+// layout matches the Kubernetes kubelet's: `<root>/pods/<uid>/volumes/kubernetes.io~<kind>/<name>`. `VolumeFiles.swift`
+// decides the files' contents. It must never follow a link out of a volume.
 import API
 import Glibc
 import NodeHost

@@ -1,6 +1,5 @@
-// Which files a ConfigMap, Secret, downward or projected volume shows; `PodVolumes` decides where they are put. Reads
-// objects and tokens; writes nothing. It must never show half a volume: a source that is missing and not optional is an
-// error.
+// Computes the files of a ConfigMap, Secret, downward API or projected volume; `PodVolumes` writes them. It only reads
+// objects and tokens. A missing source that is not optional is an error, so a volume is never incomplete.
 import API
 import Pods
 

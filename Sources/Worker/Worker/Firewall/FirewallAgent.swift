@@ -1,6 +1,6 @@
-// Firewalls drop packets that a machine forwards or that pods send to it, and no other table can accept a packet that one
-// table drops: pods would reach neither DNS nor the API. The worker changes no table but its own. It logs the commands
-// that make the firewall pass pods' packets, and runs them when the operator has asked for that.
+// Periodically checks whether the machine's firewall blocks pods. In nftables no table can accept a packet that another
+// table drops, so the worker's own tables cannot fix this. The agent logs the commands that open the firewall, and runs
+// them only with `--open-firewall`.
 import API
 import Logging
 import NodeHost

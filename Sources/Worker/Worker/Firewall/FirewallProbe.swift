@@ -1,11 +1,11 @@
-// Sends packets as pods do, and asks the kernel which chain drops them. What a rule set does to a packet is not read from
-// its rules: they jump, count, look up sets, and belong to programs with formats of their own. No packet leaves the
-// machine: the last chain of all, our own, drops those that every firewall has let pass.
+// Tests the firewall by sending packets as a pod would, and tracing which chain drops them. Parsing the rules would not
+// work: they jump, use sets, and come from programs with their own formats. No probe leaves the machine, because a
+// final chain of ours drops those that every firewall has accepted.
 import API
 import Network
 import Proxy
 
-/// The ways of pods' packets that a firewall can close.
+/// The directions of pod traffic that a firewall can block.
 package enum PodWay: Hashable, Sendable, CaseIterable {
     /// To the node itself, which answers for DNS and the API.
     case toNode

@@ -1,6 +1,6 @@
-// The commands with which a machine's firewall passes packets of pods. An accepting rule counts only within the table
-// that drops: it belongs into the chain that drops, or to the program that manages this chain and would write it again.
-// Pure.
+// Generates the commands that make a machine's firewall accept pod traffic. An accept rule works only in the table that
+// drops the packets. So it must go into that chain, or be added through the program that manages the chain and would
+// otherwise overwrite it. No I/O.
 import API
 import Network
 

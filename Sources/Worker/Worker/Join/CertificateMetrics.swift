@@ -1,4 +1,4 @@
-// The time that the node's certificates still have, and the renewals that failed, under upstream's names.
+// Metrics of the node's certificates, with Kubernetes' names: remaining lifetime and failed renewals.
 import API
 import NetHTTP
 import NetPKI

@@ -1,7 +1,7 @@
-// Replaces the node's certificates before they expire, and the serving one when the node has got another address, while
-// everything runs: new connections use the new ones. A node whose renewal is refused keeps its present certificates;
-// its Node gets an event that says why. A request that is not decided yet stays the only one: an administrator may
-// approve it later. One certificate never waits for the other.
+// Renews the node's certificates before they expire, and the serving certificate when the node's address changes. New
+// connections use the new ones, without a restart. If a renewal is denied, the node keeps its certificates and gets an
+// event with the reason. A pending request is not replaced, because an administrator may still approve it. The two
+// certificates are renewed independently.
 import API
 import Logging
 import NetHTTP
