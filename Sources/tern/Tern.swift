@@ -1,4 +1,5 @@
-// The one executable. It is the only reader of flags, files and environment; everything below gets validated values.
+// The entry point of the `tern` executable. Only this module reads flags, files and the environment; all others get
+// validated values.
 import API
 import ArgumentParser
 import Glibc

@@ -1,6 +1,6 @@
-// Keeps the list of masters complete, since a cluster grows after its workers have joined. The worker asks the masters
-// for their addresses, uses them beside those of its flags, and stores them in a file for its next start. It never
-// drops a master that its flags name: the masters may not know that address themselves.
+// Keeps the worker's list of masters current, because masters can be added after it has joined. It fetches their
+// addresses from the API, uses them in addition to those in its flags, and saves them for its next start. It never
+// drops an address from the flags, because the masters may not know that address.
 import API
 import APIClient
 import Logging

@@ -1,5 +1,5 @@
-// The machine's DNS servers, which the worker asks for names outside the cluster. They change with the machine's
-// networks: DHCP comes late, a VPN goes up, an operator edits the file. So the file is read again and again.
+// Tracks the machine's DNS servers, to which the worker forwards names outside the cluster. It rereads resolv.conf
+// periodically, because DHCP, a VPN or an operator may change it.
 import API
 import DNSServer
 import Logging

@@ -1,5 +1,5 @@
-// The packet filter's tables of the pods' network: who may send into the tunnel, and which address packets have that
-// leave the cluster.
+// The nftables tables of the pod network: one limits which machines may send into the tunnel, and one masquerades
+// packets that leave the cluster.
 import API
 import Network
 

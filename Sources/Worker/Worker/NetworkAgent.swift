@@ -1,6 +1,6 @@
-// Connects this node's pods with the others: writes the CNI configuration once the node has a pod range, keeps the
-// overlay's peers equal to the nodes, masquerades what pods send out of the cluster, and keeps other machines than
-// nodes away from the tunnel. It restores any of this that another program removes.
+// Sets up the pod network on this node. It writes the CNI configuration once the node has a pod CIDR, keeps the
+// overlay's peers in sync with the Nodes, masquerades pod traffic that leaves the cluster, and blocks non-nodes from
+// the tunnel. It restores any of this that another program removes.
 import API
 import Logging
 import Network

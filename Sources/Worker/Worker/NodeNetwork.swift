@@ -1,4 +1,4 @@
-// The addresses and ranges that a worker is started with: of one address family or of both, the main one first.
+// A worker's node addresses, pod CIDRs and Service addresses, for one or both IP families, the primary one first.
 import API
 import Network
 

@@ -1,6 +1,6 @@
-// Keeps the kernel's table for network policies equal to what the masters worked out for this node's pods, at the
-// addresses that the pods have now: a pod that starts while no master answers is restricted from its first instant. The
-// table stays when the worker stops, so that no pod is open while it restarts.
+// Enforces NetworkPolicies on this node. It keeps the kernel's table in sync with the rules that the masters compiled,
+// using the pods' current addresses, so even a pod that starts while no master responds is restricted from the start.
+// The table stays when the worker stops, so no pod is exposed during a restart.
 import API
 import Logging
 import Network

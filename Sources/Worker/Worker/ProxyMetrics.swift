@@ -1,4 +1,4 @@
-// How long the proxy takes to change its rules, under kube-proxy's names.
+// Metrics of how long the proxy takes to update its rules, with kube-proxy's names.
 import NetHTTP
 import Synchronization
 

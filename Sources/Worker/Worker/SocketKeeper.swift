@@ -1,7 +1,6 @@
-// Listening sockets that outlive the worker. A small process, `sleep`, holds copies of them and does nothing else.
-// While no worker runs, the kernel keeps queries and new connections; the next worker takes the sockets over and
-// answers. So a restart, an upgrade or a crash of the worker refuses nobody. The keeper must never hand out a socket of
-// another address than the one that was asked for.
+// Keeps the worker's listening sockets open across a restart, an upgrade or a crash. A small `sleep` process holds
+// copies of them. While no worker runs, the kernel queues DNS queries and new connections instead of refusing them, and
+// the next worker takes the sockets over. A socket is reused only for exactly the same address.
 import CLinux
 import Glibc
 import Logging

@@ -1,5 +1,5 @@
-// Settings of the node that come as texts, in a kubelet's notation: what is malformed, or more than this machine has,
-// is refused before anything starts.
+// Parses and validates the worker's settings that use the kubelet's text notations. A malformed value, or one that
+// exceeds this machine's resources, is rejected before anything starts.
 import API
 import NodeHost
 import Pods

@@ -1,6 +1,6 @@
-// One worker: balancer, container runtime, kubelet, proxy, network and DNS in one process. It stops no container when
-// it stops: what runs on the node goes on, and the next start finds it.
-// `Files` belongs to what importers of this module need: its errors are thrown by many functions here.
+// Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
+// it stops no container, and the next start adopts those that are running. Importers of this module also need `Files`,
+// because many functions here throw its errors.
 @_exported import System
 import API
 import APIClient

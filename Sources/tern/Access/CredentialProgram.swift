@@ -1,5 +1,5 @@
-// A program that gives the user's credentials (`exec` in a kubeconfig), such as those of OpenID Connect and of clouds.
-// It is asked again when its token ends. The protocol is client.authentication.k8s.io.
+// Runs a kubeconfig's `exec` credential plugin (protocol client.authentication.k8s.io), such as those for OpenID
+// Connect and clouds. The plugin is run again when its token expires.
 import API
 import NetPKI
 import Operations

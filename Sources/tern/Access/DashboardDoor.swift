@@ -1,5 +1,6 @@
-// The local port of `tern dashboard`: forwards what the gate lets through to the API, as the user, and streams the
-// answers back. Requests lose their own headers, so that a page cannot choose another user.
+// The local HTTP server of `tern dashboard`. It forwards the requests that `DashboardGate` allows to the API, with the
+// user's credentials, and streams the responses back. The browser's headers are dropped, so that a page cannot act as
+// another user.
 import NIOCore
 import NetHTTP
 import Operations

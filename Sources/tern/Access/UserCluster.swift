@@ -1,5 +1,5 @@
-// The cluster of the user's kubeconfig, reached with the user's own credentials: for commands that everyone with access
-// to the API may use, on any machine.
+// Connects to the cluster in the user's kubeconfig, with the user's own credentials. It serves commands that anyone
+// with API access may run, on any machine.
 import API
 import APIClient
 import ArgumentParser

@@ -1,4 +1,4 @@
-// Configuration files in YAML or JSON. Editors save them in UTF-8 or UTF-16.
+// Reads configuration files in YAML or JSON, encoded as UTF-8 or UTF-16.
 import API
 import Worker
 
@@ -6,7 +6,7 @@ enum ConfigurationFile {
     static func read(_ path: String) throws -> JSON {
         let bytes = try Files.read(path)
         let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
-        // Other letters in comments, of older character sets, do no harm.
+        // Invalid characters in comments, from legacy encodings, are harmless.
         return try YAML.parse(isUTF16 ? bytes : Array(String(decoding: bytes, as: UTF8.self).utf8))
     }
 }

@@ -1,4 +1,5 @@
-// The names and addresses by which clients reach the masters beside the masters' own.
+// The flags `--control-plane-endpoint` and `--tls-san`: the extra names and addresses by which clients reach the
+// masters.
 import ArgumentParser
 import Operations
 

@@ -1,4 +1,4 @@
-// The value of a flag that is a length of time: as Kubernetes writes it (`40s`, `1m30s`, `500ms`), or whole seconds.
+// Parses a duration flag, in Kubernetes' notation (`40s`, `1m30s`, `500ms`) or as whole seconds.
 import API
 import ArgumentParser
 

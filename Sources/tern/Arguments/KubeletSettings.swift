@@ -1,5 +1,5 @@
-// `tern worker --config FILE`: the fields of a kubelet's file become flags before the given ones, so that the last word
-// is the command line's, and every later reader sees one list of flags.
+// Implements `tern worker --config FILE`. The fields of the KubeletConfiguration become flags in front of those on the
+// command line. So the command line takes precedence, and later code sees only one list of flags.
 import API
 import ArgumentParser
 import Operations

@@ -1,5 +1,5 @@
-// The parts of the pods' network that another program can take over. `tern master` takes the flags of `tern worker` for
-// workers that join later.
+// The flags that leave parts of the pod network (overlay, NetworkPolicies, service proxy) to another program.
+// `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
 import Master
 import Network

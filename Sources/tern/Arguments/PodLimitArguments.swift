@@ -1,5 +1,5 @@
-// The limits of containers that ask for no others: flags with kubelet's names. New clusters begin with both;
-// workers of clusters that are there keep what they have. `tern master` takes them for workers that join later.
+// The flags `--seccomp-default` and `--pod-max-pids`. New clusters have both on, and workers of existing clusters keep
+// their settings. `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
 
 struct PodLimitArguments: ParsableArguments {

@@ -1,5 +1,5 @@
-// The server that a kubeconfig names for calls of a master, and the master's credentials there: a token or a
-// certificate. Files are read at the start; a file with a token is read again for each call, since tokens are renewed.
+// Reads a webhook's kubeconfig: the server, and the master's token or certificate for it. Files are read at startup,
+// except a token file, which is reread for each call because tokens rotate.
 import API
 import NetHTTP
 import NetPKI

@@ -1,4 +1,4 @@
-// `tern dashboard`: opens the masters' page to the browsers of this machine, with the credentials of the kubeconfig.
+// `tern dashboard`: serves the masters' dashboard to browsers on this machine, with the kubeconfig's credentials.
 import ArgumentParser
 import Crypto
 import Glibc

@@ -84,7 +84,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let known = hosts.filter { $0.trouble != nil }.flatMap { finding in
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
-        // The reason for the silence of these is named already.
+        // The reason why these do not respond has already been reported.
         return hosts + (try await cluster(layout.pki, servers, at: .development)).filter { !known.contains($0.subject) }
     }
 
@@ -120,7 +120,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let pods = try await access.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
             let twins = ListOptions(fieldSelector: "reason=DuplicateNode")
             found += Diagnosis.twins(try await access.client.list(.events, namespace: nil, twins).items)
-            // The reason for the trouble of pods on silent machines is named already.
+            // Problems of pods on unresponsive machines are already explained by the machine's own finding.
             found += Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
         } catch {
             found.append(Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))

@@ -1,5 +1,5 @@
-// `tern encryption`: shows how values are stored, turns encryption on in a cluster from before it, and changes keys. It
-// changes the file of this master only: the operator copies it to the others, over a channel that he trusts.
+// `tern encryption`: shows how values are stored, enables encryption at rest in an older cluster, and rotates keys. It
+// changes only this master's file; the operator copies that to the other masters over a trusted channel.
 import API
 import ArgumentParser
 import Glibc

@@ -1,4 +1,4 @@
-// How a member of `tern kv` learns of the other members: from flags, from running members and from its data directory.
+// How `tern kv` finds the other members of its cluster: from flags, from running members and from its data directory.
 import ArgumentParser
 import Glibc
 import KVCore

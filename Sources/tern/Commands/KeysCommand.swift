@@ -1,6 +1,6 @@
-// `tern keys`: replaces the authorities of the cluster and the key of its service accounts while it serves. A new key
-// is first trusted everywhere, then it signs, and last the old one is no longer trusted. The last step is a command of
-// its own; the step before it lists the credentials that it will invalidate.
+// `tern keys`: rotates the cluster's CAs and its service-account key without downtime. The new key is first trusted
+// everywhere, then it signs, and finally the old one is distrusted. The last step is a separate command; the step
+// before it lists the credentials that it will invalidate.
 import API
 import ArgumentParser
 import Master

@@ -1,6 +1,6 @@
-// Makes this machine a further master: fetches the encrypted identity with the token, decrypts it with the key in the
-// operator's command, adds this machine as a member, and starts the master. The cluster keeps its majority, since a new
-// member votes only after it has the data. Every step may be repeated.
+// Joins this machine to a cluster as another master. It fetches the encrypted CAs and keys with the token, decrypts
+// them with the key in the join command, adds this machine as a member, and starts the master. The cluster keeps its
+// majority, because the new member votes only after it has caught up. Every step is idempotent.
 import API
 import APIClient
 import ArgumentParser

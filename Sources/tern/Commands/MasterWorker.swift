@@ -1,6 +1,6 @@
-// The worker of a machine that is a master too: a process of its own, so that pods and images cost the master no
-// latency and a fault of one leaves the other alone. `tern master --worker` keeps it running. When the master dies, the
-// worker goes on, and the next master finds it; it replaces a worker of another program or with other flags.
+// Runs a worker on a master's machine. It is a separate process, so that pods add no latency to the master and a crash
+// of one does not affect the other. `tern master --worker` supervises it. The worker outlives the master; the next
+// master adopts it, or replaces it if its binary or flags differ.
 import ArgumentParser
 import Logging
 import Operations

@@ -1,5 +1,5 @@
-// `tern restart`: stops the program of a host of the development cluster gracefully, as `systemctl restart` does on a
-// machine of its own. The host's pid 1 starts it again, with whatever program its file contains by then.
+// `tern restart`: gracefully restarts `tern` on a host of the development cluster, like `systemctl restart` on a real
+// machine. The host's pid 1 starts it again, with whatever binary is installed by then.
 import API
 import APIClient
 import ArgumentParser

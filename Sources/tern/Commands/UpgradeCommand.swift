@@ -1,5 +1,5 @@
-// `tern upgrade plan`: looks at a running cluster and tells how it gets to the version of this program. It changes
-// nothing.
+// `tern upgrade plan`: inspects a running cluster and prints the steps that upgrade it to this binary's version. It
+// changes nothing.
 import API
 import APIClient
 import ArgumentParser

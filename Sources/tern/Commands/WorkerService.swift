@@ -1,4 +1,4 @@
-// The flags with which a worker's service begins, from `tern join` and from `tern init --worker`.
+// Builds the initial flags of the service `tern-worker`, for `tern join` and `tern init --worker`.
 import ArgumentParser
 import Operations
 

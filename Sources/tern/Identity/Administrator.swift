@@ -1,5 +1,5 @@
-// The administrators' kubeconfigs: one for daily work, whose group has a binding that can be deleted, and one for
-// emergencies, whose group nothing limits.
+// Writes the administrators' two kubeconfigs: one for daily work, which deleting its group's binding revokes, and an
+// irrevocable one for emergencies.
 import API
 import Access
 import Master

@@ -1,4 +1,4 @@
-// A bootstrap token as the Secret that upstream's controllers and authenticators read. Pure.
+// Generates bootstrap tokens, and the Secrets that store them in Kubernetes' format. No I/O.
 import API
 import Controllers
 

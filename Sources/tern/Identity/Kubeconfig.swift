@@ -1,4 +1,4 @@
-// A kubeconfig for an administrator, from the identity directory of a cluster.
+// Builds an administrator's kubeconfig from a cluster's `pki` directory.
 import API
 import Master
 import NetPKI

@@ -1,5 +1,5 @@
-// A node's certificate, issued straight from the cluster's identity directory: how the development cluster and
-// docker-compose give a worker its identity. Files that are there are kept.
+// Issues a node's certificate directly from the cluster's `pki` directory. The development cluster and Docker Compose
+// use it instead of a join token. Existing files are kept.
 import Glibc
 import Master
 import NetPKI

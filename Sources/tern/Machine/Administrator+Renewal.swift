@@ -1,4 +1,4 @@
-// New kubeconfigs for this machine's administrators after a change of keys.
+// Reissues this machine's administrator kubeconfigs after a key rotation.
 import Master
 import Operations
 import Worker

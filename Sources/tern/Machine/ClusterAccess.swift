@@ -1,4 +1,4 @@
-// The cluster that a command works with, and a client with an administrator's certificate for it.
+// Finds the cluster that a command should act on, and creates a client with an administrator's certificate for it.
 import APIClient
 import ArgumentParser
 import Logging

@@ -1,5 +1,5 @@
-// Requests to the masters while a machine joins or is set up: readiness, settings, members, and tokens for other
-// machines.
+// The requests that `tern init` and `tern join` send to the masters: readiness, settings, members, and join tokens for
+// other machines.
 import API
 import APIClient
 import Controllers

@@ -1,4 +1,4 @@
-// The names by which clients reach the masters, as the cluster keeps them.
+// Reads and writes the ConfigMap with the control-plane endpoint and the masters' extra certificate names.
 import API
 import APIClient
 import Operations

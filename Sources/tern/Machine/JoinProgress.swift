@@ -1,5 +1,5 @@
-// How far the command got that makes this machine a master: a repeated one goes on there. Otherwise '--replace' would
-// set aside again what it has just made.
+// Records how far `tern join` got in making this machine a master, so that a repeated command resumes there. Otherwise
+// `--replace` would move aside the data that it has just created.
 import Worker
 
 struct JoinProgress {

@@ -1,5 +1,6 @@
-// Brings the files of this machine's identity directory to every master, one after the other, and waits until masters
-// and nodes use them. Every step may be interrupted and repeated: the directory says how far the replacement is.
+// Distributes the key files of this machine's `pki` directory to every master in turn, and waits until masters and
+// nodes use them. Every step can be interrupted and repeated, because the directory itself shows the progress of the
+// rotation.
 import API
 import APIClient
 import Logging

@@ -1,4 +1,4 @@
-// What `tern doctor` and `tern join` say about this machine's firewalls.
+// The checks and advice of `tern doctor` and `tern join` about this machine's firewalls.
 import API
 import Operations
 import Worker

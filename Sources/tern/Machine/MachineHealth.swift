@@ -1,4 +1,4 @@
-// What `tern doctor` finds on this machine itself: services, ports, settings, network. It changes nothing.
+// The checks of `tern doctor` on this machine itself: services, ports, settings and network. They change nothing.
 import API
 import Glibc
 import NetPKI

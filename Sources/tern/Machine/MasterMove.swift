@@ -1,5 +1,5 @@
-// A master whose machine has another address than before: its place in the cluster, its kubeconfig, and what workers
-// must know. The store keeps its data and its number. May be repeated.
+// Handles a change of a master's IP address: updates its member address and its kubeconfig, and informs the workers.
+// The store keeps its data and its member ID. It is idempotent.
 import API
 import Glibc
 import KVReplica
@@ -18,8 +18,8 @@ struct MasterMove {
     private let address: String
     private let identity: String
 
-    /// nil: the cluster knows this master by the address of its settings, or does not know it yet. Masters whose operator
-    /// gave them a network of their own (`--initial-cluster`) stay there.
+    /// nil if the cluster already knows this master by its configured address, or does not know it yet. Masters with a
+    /// separate peer network (`--initial-cluster`) keep their peer address.
     init?(_ settings: ServiceFlags, identity: String) throws {
         let members = try ClusterRecord(identity)?.members ?? []
         guard let name = settings["--name"], let address = settings["--advertise-address"],
@@ -53,7 +53,7 @@ struct MasterMove {
         throw CommandFailure("the cluster does not take the new address \(address): \(last)")
     }
 
-    /// The worker beside this master has the old address in its settings.
+    /// Updates the settings of the worker on this machine, which still have the old address.
     func takeWorker(_ machine: MachineServices) throws {
         guard var settings = try machine.settings(.worker) else { return }
         let present = settings
@@ -74,7 +74,7 @@ struct MasterMove {
         }
     }
 
-    /// Other masters tell workers the new address. Without them each worker needs it from its operator.
+    /// Workers learn the new address from the other masters. If there are none, the operator must update each worker.
     func tellWorkers(_ server: String) {
         if others.isEmpty { say(Self.hint(server)) }
     }
@@ -102,8 +102,8 @@ extension MachineAddress {
         return try address.isLoopback || LocalAddresses.all().contains(address)
     }
 
-    /// The message for an operator whose machine lacks its master's address; nil: it has it, or it is a name. A router
-    /// may translate the address: then all is well, as long as the masters are reached there.
+    /// The message for an operator whose machine no longer has its master's address; nil if it has, or if the address
+    /// is a name. Behind NAT the mismatch is harmless, as long as the master is reachable at that address.
     static func problem(ofMaster address: String) throws -> (trouble: String, remedy: String)? {
         guard let known = IPAddress(address), try !isHere(address) else { return nil }
         let present: String

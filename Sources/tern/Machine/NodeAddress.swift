@@ -1,5 +1,5 @@
-// The address of a worker whose operator names none. It is looked up at each start. While the worker runs, a new one
-// makes it start again, since certificate, overlay and Node have the address; pods go on meanwhile.
+// Detects a worker's address if the operator has not set one. It is looked up at each start. If it changes later, the
+// worker restarts, because its certificate, the overlay and the Node contain the address. Pods keep running meanwhile.
 import API
 import Glibc
 import Logging
@@ -10,7 +10,7 @@ import Worker
 
 struct NodeAddress {
     private static let period: Duration = .seconds(3)
-    /// After so many looks (a minute) an address that may be of another network will do.
+    /// After this many checks (a minute), an address in another subnet is accepted.
     private static let looksMax = 20
     /// Has the last address, for a machine whose network is not there yet.
     let file: String

@@ -1,5 +1,4 @@
-// The keys for encrypted values of a snapshot: those of this master, and those in the backup itself, which may be
-// older.
+// Collects the keys for decrypting a snapshot's values: this master's, and those in the backup, which may be older.
 import API
 import KVCore
 import Master

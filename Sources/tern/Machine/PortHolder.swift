@@ -1,4 +1,4 @@
-// The program that has a port which a service of this machine needs: an old k3s or etcd, or a container.
+// Finds the program that occupies a port which a Tern service needs, such as an old k3s or etcd, or a container.
 import API
 import CLinux
 import Glibc

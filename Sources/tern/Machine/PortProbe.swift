@@ -1,5 +1,5 @@
-// Whether this machine reaches the ports of others, for `tern doctor`. A node is Ready as long as it reaches the masters,
-// so that no status shows a firewall that drops the other direction, or the tunnel between workers.
+// Checks for `tern doctor` whether this machine can reach other machines' ports. A node is Ready as long as it reaches
+// the masters, so no status reveals a firewall that blocks the opposite direction, or the tunnel between workers.
 import API
 import Glibc
 import NIOCore

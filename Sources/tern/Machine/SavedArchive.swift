@@ -1,5 +1,5 @@
-// An archive of images on its way into a container runtime. The runtime takes plain archives only, and drops images
-// without a name; people carry packed ones, and some programs write no names.
+// Prepares an image archive for import into the container runtime. The runtime accepts only uncompressed archives and
+// drops unnamed images, so this decompresses the archive and supplies a name if needed.
 import API
 import Glibc
 import Operations

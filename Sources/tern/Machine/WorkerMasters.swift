@@ -1,4 +1,4 @@
-// Which masters answer a worker: `tern doctor` asks them with the node's own certificate.
+// Checks for `tern doctor` which masters respond to a worker, using the node's own certificate.
 import API
 import Logging
 import NIOCore

@@ -1,4 +1,5 @@
-// Files that commands write piece by piece: an interrupted command leaves none that looks complete.
+// Writes a file under a temporary name and renames it when complete, so that an interrupted command leaves no truncated
+// file.
 import Glibc
 import Worker
 

@@ -1,5 +1,5 @@
-// Notices to the service manager that started this process: that it is ready, and that it ends. The protocol is the
-// one of sd_notify(3), datagrams to the socket that $NOTIFY_SOCKET names. It must never fail a service.
+// Tells systemd that this service is ready or stopping, by the protocol of sd_notify(3): datagrams to the socket in
+// $NOTIFY_SOCKET. A failed notification must never fail the service.
 import CLinux
 import Glibc
 
@@ -18,8 +18,8 @@ enum ServiceNotice {
     /// Call it before other programs are started.
     static func prepare() { _ = socketName }
 
-    /// The service does its work from now on, or waits for other machines only: whoever starts several machines one
-    /// after the other must not wait for the later ones.
+    /// Reports readiness. A service that only waits for other machines counts as ready, so that starting machines one
+    /// after the other does not block.
     static func ready(_ status: String) { send("READY=1\nSTATUS=\(status)") }
 
     /// The process will end soon. Then it must: the manager kills it after the unit's time.

@@ -1,5 +1,5 @@
-// Waiting for SIGTERM or SIGINT. A handler only counts them: the main thread of an async program is parked by the
-// runtime with every signal let through, so that blocking them and waiting for them elsewhere would end the process.
+// Waits for SIGTERM or SIGINT, with a handler that only counts them. Blocking the signals and waiting on another thread
+// would not work: the Swift runtime parks the main thread with all signals unblocked, so they would kill the process.
 import Glibc
 import Synchronization
 

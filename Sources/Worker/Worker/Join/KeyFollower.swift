@@ -1,6 +1,6 @@
-// Keeps a node up to date while the cluster's keys are replaced: it takes the authorities that the masters tell, drops
-// pods' tokens that another key signed, and tells in an annotation of its Node which keys it uses. Certificates are
-// renewed by `CertificateRotation`. It must never trust an authority that a trusted master did not tell.
+// A node's part in the rotation of the cluster's keys. It installs the CAs that the masters publish, discards pods'
+// tokens that an old key signed, and reports the keys that it uses in an annotation of its Node. `CertificateRotation`
+// renews the certificates. It trusts a CA only if a trusted master sent it.
 import API
 import Logging
 import NetPKI
@@ -10,7 +10,7 @@ package final class KeyFollower: Sendable {
     package typealias Time = ContinuousClock.Instant
     /// Pods have new tokens so long after the old ones were dropped: volumes are refreshed each minute.
     static let tokensSettleIn: Duration = .seconds(90)
-    /// Between looks at the Node, which may have been deleted and made again.
+    /// The interval between checks of the Node, which may have been recreated.
     static let lookEvery: Duration = .seconds(600)
 
     private struct State {

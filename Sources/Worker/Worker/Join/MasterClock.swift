@@ -1,5 +1,5 @@
-// The masters' time, asked without a look at their certificates: these are not valid on a machine whose clock is wrong.
-// Nothing but the time is believed, and it is only shown to the operator.
+// Fetches the masters' time to diagnose a wrong clock. It does not verify their certificates, because a wrong clock
+// makes them invalid. Only the time is read, and it is only shown to the operator.
 import API
 import Logging
 import NIOCore

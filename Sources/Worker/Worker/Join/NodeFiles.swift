@@ -1,6 +1,6 @@
-// The files of a node's identity, all in one folder: the cluster's authority, the certificate that the node shows to
-// the API, and the one that its kubelet serves with. A node whose certificates were issued from the identity directory
-// has one for both.
+// The files of a node's identity, in one directory: the cluster's CA, the client certificate for the API, and the
+// kubelet's serving certificate. A node whose certificate was issued directly from a master's `pki` directory has one
+// for both uses.
 import NetPKI
 
 package struct NodeFiles: Sendable {

@@ -1,7 +1,7 @@
-// Makes a machine a node. The operator gives a server, a token and the hash of the cluster's authority. The machine
-// fetches the authority's certificate and accepts it only with this hash; every later connection is verified with it.
-// The token requests the node's first certificate, and that certificate the one of the kubelet's server. A node that
-// has both requests nothing.
+// Joins a machine to the cluster as a node (TLS bootstrapping). The operator supplies a server, a token and the hash of
+// the cluster's CA. The machine fetches the CA certificate, checks it against the hash, and verifies all later
+// connections with it. It uses the token to request a client certificate, and that to request the kubelet's serving
+// certificate. A node that has both requests nothing.
 import API
 import APIClient
 import Logging

@@ -1,12 +1,12 @@
-// A node's name as the API takes it. Machines have names like `DB-Server-7`; upstream's kubelet writes them in small
-// letters, and so do we, before the name gets into a certificate.
+// Normalizes a host name such as `DB-Server-7` to a valid node name. As in Kubernetes' kubelet it is lowercased, before
+// it gets into a certificate.
 import NetPKI
 
 package enum NodeName {
     static let bytesMax = 253
     static let labelBytesMax = 63
 
-    /// Small letters, without spaces around; throws when the API would refuse what is left.
+    /// Lowercases and trims the name; throws if the API would reject the result.
     package static func normalized(_ text: String) throws(WorkerError) -> String {
         let name = String(text.split(whereSeparator: \.isWhitespace).joined(separator: " ")).lowercased()
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)

@@ -1,5 +1,5 @@
-// Asks the cluster for a certificate: makes a key that never leaves this machine, posts a CertificateSigningRequest,
-// and waits until a controller has signed it or an administrator has refused it.
+// Requests a certificate from the cluster. It generates a key that never leaves this machine, posts a
+// CertificateSigningRequest, and waits until that is signed or denied.
 import API
 import NetPKI
 

@@ -1,5 +1,6 @@
-// Ends what outlives a worker's program: containers, containerd, their mounts and cgroups, devices, routes and tables
-// of the pods' network. The program must have ended, or it starts everything again. Data on disks stay.
+// Removes everything that outlives the worker process: containers, containerd, their mounts and cgroups, and the
+// devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them. Data
+// on disk stays.
 import NodeHost
 import System
 import CRI

@@ -1,6 +1,5 @@
-// A program that is kept running beside this one and outlives it: the next keeper finds it by its file. One that runs
-// another program, or with other flags, is replaced gracefully, so that an upgrade or a new flag never waits for an
-// orderly restart.
+// Supervises a helper process that outlives this one; the next supervisor finds it through a pid file. If the helper
+// runs another binary or other flags, it is replaced gracefully, so an upgrade or a new flag takes effect at once.
 import Glibc
 import Logging
 

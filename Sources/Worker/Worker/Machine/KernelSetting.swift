@@ -1,5 +1,4 @@
-// The few settings of the kernel's network that a node needs, as kube-proxy and the overlays of other distributions
-// make them.
+// The network sysctls that a node needs, as kube-proxy and other overlay networks set them.
 import API
 import Glibc
 import Logging

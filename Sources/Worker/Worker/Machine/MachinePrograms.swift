@@ -1,4 +1,4 @@
-// Runs programs of this machine for the kubelet, on threads that may block.
+// Runs external programs for the kubelet, on threads that may block.
 import NodeHost
 
 extension ProgramRunner {

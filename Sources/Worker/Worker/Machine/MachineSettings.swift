@@ -1,14 +1,13 @@
-// The kernel's settings for the whole machine that pods rely on, as the kubelet and kube-proxy make them. Values with
-// which an administrator went farther stay. A worker that has no machine of its own, in a container or in the
-// development cluster, leaves them alone.
+// The machine-wide sysctls that pods rely on, as the kubelet and kube-proxy set them. A limit that an administrator has
+// set higher is kept. A worker in a container or in the development cluster changes nothing.
 import Glibc
 import Logging
 
 package struct MachineSettings: Sendable {
     package enum Rule: Sendable {
-        /// Change what is too little.
+        /// Change settings that are insufficient.
         case set
-        /// Change nothing, and refuse to start where something is too little (`--protect-kernel-defaults`).
+        /// Change nothing, and refuse to start if a setting is insufficient (`--protect-kernel-defaults`).
         case require
     }
 
@@ -36,11 +35,11 @@ package struct MachineSettings: Sendable {
     private var wishes: [Wish] {
         let connections = max(Self.connectionsMin, Self.connectionsOfProcessor * processors)
         return [
-            // Memory may be promised that is not there: Redis and others fork for their backups.
+            // Allow overcommitting memory: Redis and others fork to write their backups.
             Wish(name: "vm/overcommit_memory", value: 1) { $0 == 1 },
-            // Short memory ends a process, not the machine.
+            // Running out of memory kills a process, not the machine.
             Wish(name: "vm/panic_on_oom", value: 0) { $0 == 0 },
-            // After a fault in the kernel the machine starts again, and its pods elsewhere meanwhile; below 0: at once.
+            // Reboot after a kernel panic, while the pods restart elsewhere. A negative value reboots at once.
             Wish(name: "kernel/panic", value: 10) { $0 != 0 },
             Wish(name: "kernel/panic_on_oops", value: 1) { $0 == 1 },
             // Each container has keys of its own.

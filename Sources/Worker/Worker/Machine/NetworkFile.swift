@@ -1,5 +1,5 @@
-// The file from which the container runtime learns how to connect pods. Other programs add plugins to it: what they
-// wrote stays.
+// Writes the CNI configuration file that the container runtime reads. Plugins that other programs have added to it are
+// preserved.
 import Logging
 import Network
 

@@ -1,6 +1,6 @@
-// The programs of CNI plugins. Installers of other networks and of service meshes put theirs into /opt/cni/bin,
-// distributions into folders of their own, and containerd before 2.1 looks into one folder only. So the distribution's
-// programs get links in /opt/cni/bin. Whatever has their name there already stays.
+// Gathers the CNI plugin binaries in one directory. Other networks and service meshes install theirs in /opt/cni/bin,
+// distributions use their own directories, and containerd before 2.1 searches only one. So the distribution's plugins
+// are linked into /opt/cni/bin, without replacing existing files.
 import Glibc
 import Logging
 

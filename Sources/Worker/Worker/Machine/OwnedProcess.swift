@@ -1,4 +1,4 @@
-// A process that a file names, so that later programs find it: by pid and start time, since pids are used again.
+// A pid file. It records the process's start time too, because pids are reused.
 import Glibc
 
 package struct OwnedProcess: Sendable {

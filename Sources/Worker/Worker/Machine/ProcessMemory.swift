@@ -1,6 +1,5 @@
-// Gives back memory that only the start of a process needed: pages of code and tables that the loader and the first
-// seconds read. They are clean copies of files and come back by themselves when they are touched. Pages that were ever
-// written are left alone.
+// Releases memory that only the startup needed: pages of code and tables that were read in the first seconds. They are
+// clean file-backed pages, which the kernel reloads on demand. Pages that were ever written are left alone.
 import CLinux
 import Glibc
 

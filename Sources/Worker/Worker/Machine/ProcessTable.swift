@@ -1,4 +1,4 @@
-// The machine's processes with their parents, as far as ending containers needs them.
+// A snapshot of the machine's process tree from /proc, with what is needed to stop containers.
 import System
 import Glibc
 

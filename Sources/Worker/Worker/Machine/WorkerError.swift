@@ -1,4 +1,4 @@
-// The error with which a worker, or a machine that becomes one, gives up.
+// The fatal error of a worker, or of a machine that is joining as one.
 
 /// A worker cannot go on, and why.
 package struct WorkerError: Error, CustomStringConvertible {

@@ -1,6 +1,6 @@
-// Translates a KubeletConfiguration, the file that operators of other clusters have, into flags of `tern worker`: there
-// is one list of settings, and a flag that is given wins because it comes later. Fields without a counterpart are told
-// by name; a value of the wrong type is an error. Pure.
+// Translates a KubeletConfiguration file into flags of `tern worker`, so that there is only one list of settings.
+// Command-line flags come later and so take precedence. Unsupported fields are reported by name, and a value of the
+// wrong type is an error. No I/O.
 import API
 import NodeHost
 

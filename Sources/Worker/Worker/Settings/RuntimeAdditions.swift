@@ -1,6 +1,6 @@
-// Additions to the worker's own containerd: runtimes for RuntimeClasses, and other plugins' settings, one
-// file each. They are merged here value by value: containerd's own `imports` replace the whole section of a plugin, and
-// with it the worker's network and sandbox image.
+// Merges the operator's drop-in files, such as runtimes for RuntimeClasses, into the configuration of the worker's own
+// containerd. They are merged value by value, because containerd's own `imports` would replace a plugin's whole
+// section, including the worker's network and sandbox image.
 
 package struct RuntimeAdditions: Sendable {
     private static let bytesMax = 1 << 20

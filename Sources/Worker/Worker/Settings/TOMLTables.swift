@@ -1,5 +1,5 @@
-// The values of a TOML file by their names, so that files can be merged name by name. Values stay as they are written.
-// As much of TOML as configurations of containerd use: arrays of tables are refused. Pure.
+// A minimal TOML parser for merging containerd configurations key by key. Values are kept as written. Arrays of tables
+// are not supported. No I/O.
 
 /// Where a file cannot be read, and why.
 package struct TOMLError: Error, Sendable, Hashable, CustomStringConvertible {
