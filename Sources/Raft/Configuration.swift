@@ -16,7 +16,7 @@ package struct Configuration: Hashable, Sendable {
     package internal(set) var former: [PeerID] = []
 
     package static let peersMax = 64
-    /// Longer lists lose their oldest IDs: no message of those members can still be under way.
+    /// Longer lists lose their oldest IDs: no message of those members can still be in progress.
     package static let formerMax = 255
 
     /// The minimum number of data voters in a cluster with a witness. With only one, a witness would just make

@@ -29,7 +29,7 @@ struct Progress: Sendable {
     var commitSent = LogIndex.zero
     /// Its acknowledgements do not count: its log was damaged.
     var isAmnesiac = false
-    /// The tick at which the leader last asked whether entries under way had arrived.
+    /// The tick at which the leader last asked whether entries in flight had arrived.
     var askedTick: UInt64?
     /// Ticks since it was last heard from; counted only beside a witness.
     var silentTicks = 0

@@ -89,7 +89,7 @@ extension RaftCore {
         return ticks &- asked + 1 >= UInt64(settings.heartbeatTicks)
     }
 
-    /// Entries are under way for a heartbeat's time without an answer: an empty append finds out whether they were
+    /// Entries are in progress for a heartbeat's time without an answer: an empty append finds out whether they were
     /// lost.
     private mutating func askAgain(at position: Int) {
         let progress = leading.progress[position]

@@ -59,7 +59,7 @@ extension RaftSettings {
 }
 
 extension RaftCore {
-    /// The shell reports its clock, which has `tickUnits` units per tick and goes on while the process is stopped or
+    /// The shell reports its clock, which has `tickUnits` units per tick and continues while the process is stopped or
     /// the machine sleeps. Call it before each message is stepped, and after reads were taken: a lease serves only
     /// reads taken before the last report.
     package mutating func tell(clock now: Int64) {

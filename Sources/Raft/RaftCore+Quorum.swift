@@ -4,7 +4,7 @@
 
 extension RaftCore {
     /// True for a leader that another one may have replaced. It ends when a quorum has answered a round of heartbeats
-    /// that began later: older answers may have been under way for long.
+    /// that began later: older answers may have been in progress for long.
     package var isInDoubt: Bool {
         if case .leader(let state) = role { return state.proof != nil }
         return false

@@ -2,8 +2,8 @@
 // Loading a large state takes seconds, and the other peers may lack a majority meanwhile.
 
 extension RaftCore {
-    /// At start: the state is still being read. Nothing is handed out to apply, and this peer leads only while no other
-    /// can; then it brings the others up to date and hands over to one that has its state.
+    /// At startup: the state is still being read. Nothing is handed out to apply, and this peer leads only while no
+    /// other can; then it brings the others up to date and hands over to one that has its state.
     package mutating func awaitState() {
         isAwaitingState = true
         isApplyingSuspended = true

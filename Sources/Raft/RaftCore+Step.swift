@@ -59,7 +59,7 @@ extension RaftCore {
         return true
     }
 
-    /// Leader stickiness: a leader, and a peer that heard from its leader lately, votes for no other candidate.
+    /// Leader stickiness: a leader, and a peer that heard from its leader recently, votes for no other candidate.
     private var isLoyal: Bool {
         switch role {
         case .leader: return true

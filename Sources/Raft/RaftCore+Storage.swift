@@ -80,7 +80,7 @@ extension RaftCore {
 
 extension RaftCore {
     /// The next save, when there is something to save. Held messages are released when it is done; without a new save,
-    /// after the last one under way.
+    /// after the last one in progress.
     mutating func takeSave() -> Save? {
         let isInstalled = installing == nil || saves.contains { $0.snapshot == installing }
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
@@ -117,7 +117,7 @@ extension RaftCore {
         return entries
     }
 
-    /// A save has been under way for too long.
+    /// A save has been in progress for too long.
     var isSaveStalled: Bool { saveAge >= UInt64(settings.saveStallTicks) }
 
     var saveAge: UInt64 { saves.first.map { ticks - $0.startTick } ?? 0 }

@@ -47,7 +47,7 @@ extension RaftCore {
 
     /// A leader whose disk hangs hands over, then stops. False when it stopped.
     private mutating func checkDisk() -> Bool {
-        // A single voter goes on leading and serves reads: no other peer can lead.
+        // A single voter continues leading and serves reads: no other peer can lead.
         guard isSaveStalled, configuration.allVoters != [id] else { return true }
         handOver()
         guard saveAge >= UInt64(settings.saveStallTicks + settings.electionTicksMin) else { return true }

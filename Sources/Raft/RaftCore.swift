@@ -92,7 +92,7 @@ package struct RaftCore: Sendable {
     }
 }
 
-/// A save under way.
+/// A save in progress.
 struct PendingSave: Sendable {
     var id: SaveID
     /// The last entry that it makes durable; lowered when the log is truncated meanwhile.

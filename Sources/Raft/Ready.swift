@@ -76,7 +76,7 @@ package struct Leadership: Hashable, Sendable {
 /// The data that the shell found on disk.
 package struct Restored: Hashable, Sendable {
     package var hardState: HardState
-    /// The durable state of the state machine: applying goes on after its index.
+    /// The durable state of the state machine: applying continues after its index.
     package var snapshot: SnapshotMetadata
     /// The place before the first kept entry; not after the snapshot.
     package var base: EntryID

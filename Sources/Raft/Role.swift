@@ -56,7 +56,7 @@ struct Leaving: Sendable {
     var elapsed = 0
 }
 
-/// A hand-over under way.
+/// A hand-over in progress.
 struct Transfer: Sendable {
     var target: PeerID
     var elapsed = 0
@@ -102,7 +102,7 @@ struct ForwardedReads: Sendable {
     /// Ticks since the last request.
     var silentTicks = 0
     var asksAgain = false
-    /// Drawn at random at start, so that answers to requests from before a restart match nothing.
+    /// Drawn at random at startup, so that answers to requests from before a restart match nothing.
     var nextContext: UInt64
     var count: Int { sent.reduce(waiting.count) { $0 + $1.ids.count } }
 }

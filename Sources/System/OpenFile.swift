@@ -47,7 +47,7 @@ package final class OpenFile: Sendable {
 
 /// The entries of an open directory. Their names are bytes, which need not be text.
 final class DirectoryStream {
-    /// Where the name stands in an entry, on all machines of 64 bits.
+    /// Where the name is in an entry, on all machines of 64 bits.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
     private static let dot = CChar(46)
 

@@ -6,7 +6,7 @@ import API
 package struct CELDevice: Sendable {
     fileprivate let value: CELValue
 
-    /// `attributes` and `capacity` as they stand in a ResourceSlice. Names without a domain belong to the driver.
+    /// `attributes` and `capacity` as they are in a ResourceSlice. Names without a domain belong to the driver.
     package init(
         driver: String, allowsMultipleAllocations: Bool, attributes: JSON?, capacity: JSON?
     ) throws(CELFailure) {
@@ -58,11 +58,11 @@ package struct CELDevice: Sendable {
 
 /// A compiled selector.
 package struct CELDeviceSelector: Sendable {
-    /// Upstream's limit for one evaluation, and for the estimate of a new expression.
+    /// Kubernetes' limit for one evaluation, and for the estimate of a new expression.
     package static let costMax: UInt64 = 1_000_000
     private let program: CELProgram
 
-    /// Why a text is no selector, in upstream's words.
+    /// Why a text is no selector, worded as in Kubernetes.
     package struct Flaw: Error, Sendable, Hashable {
         package let message: String
     }

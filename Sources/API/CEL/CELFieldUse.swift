@@ -2,7 +2,7 @@
 // `claims.email` needs one that reads `claims.email_verified`.
 
 extension CELEnvironment {
-    /// Fields by `variable.field` and `variable.?field`; `variable["field"]` does not count, as in upstream's rules.
+    /// Fields by `variable.field` and `variable.?field`; `variable["field"]` does not count, as in Kubernetes' rules.
     package static func fields(of variable: String, in text: String) throws(CELCompileError) -> Set<String> {
         var search = FieldSearch(variable: variable)
         search.visit(try Parser.parse(Source(text), Parser.Options()))

@@ -29,7 +29,7 @@ package enum CompactionPolicy: Hashable, Sendable {
 struct RevisionSamples: Sendable {
     private var samples: [(time: Int64, revision: Revision)] = []
 
-    /// Records the present revision, and returns the newest recorded one that is at least `age` old.
+    /// Records the current revision, and returns the newest recorded one that is at least `age` old.
     mutating func note(_ revision: Revision, now: Int64, age: Int64) -> Revision? {
         var target: Revision?
         if let due = samples.lastIndex(where: { now &- $0.time >= age }) {

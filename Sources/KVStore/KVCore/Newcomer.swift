@@ -45,7 +45,7 @@ package struct Newcomer: Hashable, Sendable {
     package private(set) var verdict = Verdict.open
     /// The founders of the cluster, once this member is one of them.
     package private(set) var founders: Founders = [:]
-    /// The number of the present round of questions; an answer belongs to the round in which its question was sent.
+    /// The number of the current round of questions; an answer belongs to the round in which its question was sent.
     package private(set) var round = 0
     package let question: FoundingQuestion
     /// The other members with data; a witness stores none.

@@ -48,7 +48,7 @@ struct ReadTable: Sendable {
 }
 
 extension ReplicaCore {
-    /// Limit of all reads under way.
+    /// Limit of all reads in flight.
     package static var readsMax: Int { 65_536 }
 
     /// Requests a notification when the local state is current enough for a linearizable read.
@@ -67,7 +67,7 @@ extension ReplicaCore {
             reads.asked[read] = reads.gathered
             reads.gathered = []
         } catch {
-            // They stay gathered: there is no leader now, or too many reads are under way.
+            // They stay gathered: there is no leader now, or too many reads are in progress.
             return
         }
     }

@@ -41,7 +41,7 @@ extension ReplicaCore {
     /// `isRepair`: the receiver has the log; it lacks a state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
         senders.removeAll { $0.peer == peer }
-        // A replica that joined lately may not have applied enough to know the members at its applied index.
+        // A replica that joined recently may not have applied enough to know the members at its applied index.
         guard !lacksState, let configuration = raft.configuration(at: state.appliedIndex), !configuration.voters.isEmpty
         else {
             return raft.snapshotSent(to: peer, through: nil)
@@ -150,7 +150,7 @@ extension ReplicaCore {
         decline(chunk, peer)
     }
 
-    /// Declines a snapshot. One that is being received from another sender goes on.
+    /// Declines a snapshot. One that is being received from another sender continues.
     private mutating func decline(_ chunk: SnapshotChunk, _ peer: PeerID) {
         output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: chunk.transfer, next: nil)))
     }

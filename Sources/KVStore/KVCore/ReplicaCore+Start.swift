@@ -19,7 +19,7 @@ extension ReplicaCore {
         agreement.isUnseen = state.appliedIndex > .zero
         raft.stateRead(
             SnapshotMetadata(index: state.appliedIndex, term: state.appliedTerm, configuration: configuration))
-        // Log time goes on from that of the state.
+        // Log time continues from that of the state.
         duties.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
         duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         output.notices += hub.reset()

@@ -99,7 +99,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var logBytesFullMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
-    /// Work of one output: applied entries, visited keys, changes and notices together. The next output goes on with
+    /// Work of one output: applied entries, visited keys, changes and notices together. The next output continues with
     /// the rest.
     package var applyWorkMax = 10_000
     /// Replicas compare their states after every so many entries; must be the same on all of them.
@@ -108,7 +108,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var versionWanted = EntryFormat.oldest
     package init() {}
 
-    /// Limit of a received state: the limit of keys and values, and 1 GiB for history and for writes under way when
+    /// Limit of a received state: the limit of keys and values, and 1 GiB for history and for writes in flight when
     /// that was reached.
     package var snapshotBytesMax: Int {
         let (sum, isTooMuch) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)

@@ -25,7 +25,7 @@ package enum WatchDelivery: Hashable, Sendable {
     case ended(WatchEnd)
 }
 
-/// Why a watch was ended that could go on elsewhere, or later.
+/// Why a watch was ended that could continue elsewhere, or later.
 package enum WatchEnd: Hashable, Sendable {
     /// Too many requests already wait for the replica.
     case overloaded

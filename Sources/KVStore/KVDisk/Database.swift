@@ -3,7 +3,7 @@
 import CSQLite
 import Glibc
 
-/// A failed disk operation. After a failed save the caller must not go on as if it had been saved.
+/// A failed disk operation. After a failed save the caller must not continue as if it had been saved.
 package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
     /// There is no room; the transaction was rolled back and may be tried again.
     case full(String)
@@ -21,8 +21,7 @@ package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Unchecked: SQLite does not guard this connection; its owner uses it from one thread at a time, under a lock of its
-/// own.
+/// Unchecked: SQLite does not guard this connection; its owner uses it from one thread at a time, under its own lock.
 final class Database: @unchecked Sendable {
     /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
     static let walBytesKept = 32 << 20

@@ -69,7 +69,7 @@ struct LogRecordReader {
     /// Where the next record begins.
     private(set) var position = 0
     private(set) var chain: UInt64
-    /// The next record is intact and of an unknown kind: a newer program wrote it.
+    /// The next record is intact and of an unknown kind: a newer version wrote it.
     private(set) var isForeign = false
 
     init(_ bytes: [UInt8], after chain: UInt64) {

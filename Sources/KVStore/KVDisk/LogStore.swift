@@ -29,7 +29,7 @@ package final class LogStore: @unchecked Sendable {
     /// otherwise the next start would not notice the lost entries.
     private var owed: LogMark?
     private var batch = LogBatch(after: 0)
-    /// Bytes that the disk could not read at start.
+    /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
     /// Saves of the batch whose snapshot ends with an entry of the log: the entries after it stay.
     private var rebases: Set<SaveID> = []
@@ -351,7 +351,7 @@ struct LogReplay {
     private(set) var chain: UInt64 = 0
     private(set) var end = 0
     private var number: UInt64?
-    /// A newer program wrote some of the records: to ignore them would lose data.
+    /// A newer version wrote some of the records: to ignore them would lose data.
     private(set) var isForeign = false
 
     /// False when the segment does not follow what was read before.

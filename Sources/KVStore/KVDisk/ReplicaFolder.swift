@@ -38,7 +38,7 @@ package struct ReplicaFolder: Sendable {
         return start
     }
 
-    /// Takes longer the larger the state is. `isWanted` is asked now and then; when it returns false, reading ends.
+    /// Takes longer the larger the state is. `isWanted` is asked periodically; when it returns false, reading ends.
     package func readState(isWanted: @escaping @Sendable () -> Bool = { true }) throws(DiskError) -> FoundState {
         let state = try StateStore.openOrStandIn(
             path: directory.statePath, cluster: cluster, members: members, isWanted: isWanted)

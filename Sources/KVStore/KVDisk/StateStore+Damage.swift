@@ -30,7 +30,7 @@ extension StateStore {
         return hash.value
     }
 
-    /// Rows of an earlier program have no checksum.
+    /// Rows of an earlier version have no checksum.
     func revisionEvents(_ bytes: [UInt8]) throws(DiskError) -> RevisionEvents {
         try decode(bytes) { (r: inout ByteReader) throws(DecodeError) in
             let item = try r.revisionEvents()
@@ -85,7 +85,7 @@ extension StateStore {
     }
 
     /// For readers of history. After a read error the database stays in use: the error may be temporary, and the
-    /// present state does not depend on history. The next start then reads all history. Altered history marks the
+    /// current state does not depend on history. The next start then reads all history. Altered history marks the
     /// database as damaged at once.
     func recordingHistoryDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in

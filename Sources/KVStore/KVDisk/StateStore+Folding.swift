@@ -69,8 +69,8 @@ extension StateStore {
             .run()
     }
 
-    /// At start: brings records to a revision. `isFolded`: the table already has that revision, and records it from now
-    /// on.
+    /// At startup: brings records to a revision. `isFolded`: the table already has that revision, and records it from
+    /// now on.
     func replay(
         onto records: inout OrderedTree, through revision: Revision, isFolded: Bool
     ) throws(DiskError) -> Folding {

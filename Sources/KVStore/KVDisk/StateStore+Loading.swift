@@ -1,5 +1,5 @@
-// Loads the state database at start: all of it is read and compared with its checksums. Damage is reported, and another
-// state is fetched; only a database of another cluster or of a newer program is refused.
+// Loads the state database at startup: all of it is read and compared with its checksums. Damage is reported, and
+// another state is fetched; only a database of another cluster or of a newer version is refused.
 import KVCore
 import Raft
 import Synchronization
@@ -186,7 +186,7 @@ extension StateStore {
 }
 
 extension ByteReader {
-    /// Earlier programs wrote neither the hash nor the cluster.
+    /// Earlier versions wrote neither the hash nor the cluster.
     fileprivate mutating func countersHashAndCluster() throws(DecodeError) -> (StateCounters, UInt64?, UInt64?) {
         var counters = try stateCounters()
         guard !isAtEnd else { return (counters, nil, nil) }

@@ -15,7 +15,7 @@ package final class StateStore: Sendable {
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
-        /// As found at start.
+        /// As found at startup.
         var schema = Schema()
         /// The members as of the last write, and as the copy has them.
         var present: MembersCopy?
@@ -33,7 +33,7 @@ package final class StateStore: Sendable {
     /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
     let reusable = Atomic<Int>(0)
 
-    /// The cluster to which the state belongs; written with it, and compared at start. nil: not known here.
+    /// The cluster to which the state belongs; written with it, and compared at startup. nil: not known here.
     let cluster: UInt64?
     let members: (any MembersMedium)?
     /// Asked while the database is read; reading ends when it returns false.

@@ -59,7 +59,7 @@ struct EtcdAlarmRequest {
 }
 
 extension EtcdService {
-    /// Returns the present alarms; disarming changes nothing.
+    /// Returns the current alarms; disarming changes nothing.
     func alarm(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let request = try EtcdAlarmRequest(message)
         guard request.action != .raise else { throw EtcdStatus.noAlarmByHand }

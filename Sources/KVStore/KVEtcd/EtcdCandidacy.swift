@@ -33,7 +33,7 @@ struct EtcdCandidacy: Sendable {
 final class ChangeGate: Sendable {
     private struct State {
         var waiting: UnsafeContinuation<[KVEvent]?, Never>?
-        /// The number of the present wait: the watch of an earlier one may still deliver.
+        /// The number of the current wait: the watch of an earlier one may still deliver.
         var serial: UInt64 = 0
         var isClosed = false
     }
@@ -130,7 +130,7 @@ extension EtcdService {
     private static let withdrawalsMax = 60
 
     /// Deletes the candidate's key after its client's request has failed. It must not stay until the lease ends, which
-    /// the client may go on renewing for other things. If the deletion fails now, it is tried again for a while.
+    /// the client may continue renewing for other things. If the deletion fails now, it is tried again for a while.
     func withdraw(_ candidacy: EtcdCandidacy) {
         Task { [self] in
             for _ in 0..<Self.withdrawalsMax {

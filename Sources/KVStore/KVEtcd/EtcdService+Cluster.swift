@@ -151,7 +151,7 @@ extension EtcdService {
     }
 }
 
-/// `http://host:port` or `https://host:port`; an IPv6 address stands in brackets.
+/// `http://host:port` or `https://host:port`; an IPv6 address is in brackets.
 package struct EtcdURL: Hashable, Sendable {
     package var isSecure: Bool
     package var host: String

@@ -220,7 +220,7 @@ private final class SnapshotStream: @unchecked Sendable {
     }
 }
 
-/// SHA-256 of pieces in their order, on a thread of its own.
+/// SHA-256 of pieces in their order, on its own thread.
 private final class SnapshotDigest: @unchecked Sendable {
     /// The most pieces that wait for it.
     private static let waitingMax = 128

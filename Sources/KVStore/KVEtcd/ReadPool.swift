@@ -1,6 +1,6 @@
 // Threads for large reads: sorting, hashing or encoding many thousands of records on a client's event loop would delay
-// all other clients of that loop. There are few threads, so that readers leave processors to the replica; when too many
-// reads wait, further ones are refused.
+// all other clients of that loop. There are few threads, so that readers leave CPUs to the replica; when too many reads
+// wait, further ones are refused.
 import Glibc
 import KVCore
 import NIOPosix

@@ -16,7 +16,7 @@ final class GatewayExchange {
     /// The answer of a call that has one, until its status is known.
     private var whole: [UInt8]?
     private var hasBegun = false
-    /// A translation is under way, or the client must read first.
+    /// A translation is in progress, or the client must read first.
     private var isPaused = false
 
     init(_ route: GatewayRoute, _ response: any PlainResponse) {

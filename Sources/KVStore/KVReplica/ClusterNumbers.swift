@@ -25,7 +25,7 @@ package struct ClusterNumbers: Hashable, Sendable {
         }
     }
 
-    /// The IDs of earlier programs, from the token and names alone.
+    /// The IDs of earlier versions, from the token and names alone.
     private init(plain token: String, members: [NamedAddress], witness: String?) {
         cluster = fnv64(token)
         witnessName = witness

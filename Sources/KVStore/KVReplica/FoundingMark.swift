@@ -19,7 +19,7 @@ package struct FoundingMark: Hashable, Sendable {
     /// For a directory that is used for the first time.
     private init() { directory = UInt64.random(in: 1 ... .max) }
 
-    /// nil: the directory has no ID, because an earlier program or a restore made it.
+    /// nil: the directory has no ID, because an earlier version or a restore made it.
     package init?(_ folder: String) throws {
         let path = "\(folder)/\(Self.fileName)"
         guard PrivateFile.exists(path) else { return nil }

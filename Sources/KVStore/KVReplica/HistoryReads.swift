@@ -23,7 +23,7 @@ package final class HistoryReads: Sendable {
 
     func count() { state.withLock { $0.done += 1 } }
 
-    /// False: too many are under way.
+    /// False: too many are in progress.
     func beginView() -> Bool {
         state.withLock { state in
             guard state.views < Self.viewsMax else { return false }

@@ -50,7 +50,7 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
-    /// Queued like a save: marks the present state as wrong, with all states that came before. A later one replaces it.
+    /// Queued like a save: marks the current state as wrong, with all states that came before. A later one replaces it.
     package func distrustState() { add(.distrust) }
 
     private func add(_ step: Step) {

@@ -45,7 +45,7 @@ final class PeerLink: @unchecked Sendable {
         self.events = events
     }
 
-    /// Only the address matters: after other changes of the member a new connection would lose the messages under way.
+    /// Only the address matters: after other changes of the member a new connection would lose the messages in flight.
     func leads(to other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     func dial() {
@@ -132,7 +132,7 @@ final class PeerLink: @unchecked Sendable {
         }
     }
 
-    /// Logs each reason once, since a link dials again and again.
+    /// Logs each reason once, since a link dials repeatedly.
     private func tell(_ reason: String) {
         guard reason != told, !isClosed else { return }
         told = reason

@@ -141,7 +141,7 @@ extension PeerDirectory {
 }
 
 extension PeerLookup {
-    /// One question and its answer on a connection of its own.
+    /// One question and its answer on its own connection.
     static func ask(
         _ question: [UInt8], host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> [UInt8] {

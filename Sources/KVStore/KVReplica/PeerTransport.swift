@@ -209,7 +209,7 @@ final class PeerTransport: @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// A peer with any certificate of the authority gets this far; see `docs/decisions/0018`.
+    /// A peer with any certificate of the CA gets this far; see `docs/decisions/0018`.
     private static func admit(
         _ verdict: PeerVerdict, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
     ) throws {

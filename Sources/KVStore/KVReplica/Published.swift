@@ -4,7 +4,7 @@ import KVCore
 /// The snapshot for readers on other threads.
 struct Published: Sendable {
     private(set) var snapshot: StoreSnapshot
-    /// A reader has taken the present snapshot.
+    /// A reader has taken the current snapshot.
     private(set) var wasRead = false
     private static let none = StoreSnapshot()
 

@@ -99,7 +99,7 @@ extension Replica {
         }
     }
 
-    /// Returns the delivery that ends the watch; nil when it goes on in memory or was cancelled.
+    /// Returns the delivery that ends the watch; nil when it continues in memory or was cancelled.
     private func replayFromDisk(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void

@@ -243,7 +243,7 @@ package final class Replica: Sendable {
         return id
     }
 
-    /// Ends the watch; a delivery that is under way may still arrive.
+    /// Ends the watch; a delivery that is in progress may still arrive.
     package func cancel(_ watch: WatchID) {
         loop.replays.withLock { _ = $0.remove(watch) }
         loop.post(.cancel(watch))
@@ -268,7 +268,7 @@ package final class Replica: Sendable {
     /// As in `status`.
     package var leaderlessSince: ContinuousClock.Instant? { loop.status.withLock { $0.leaderlessSince } }
 
-    /// The observer gets the present leadership first, then each change, on the replica's thread.
+    /// The observer gets the current leadership first, then each change, on the replica's thread.
     package func onLeadership(_ observe: @escaping @Sendable (ActingRole) -> Void) { loop.post(.observe(observe)) }
 }
 

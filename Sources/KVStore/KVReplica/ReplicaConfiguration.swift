@@ -89,7 +89,7 @@ package struct ReplicaConfiguration: Sendable {
     package var applyWorkMax = ReplicaLimits().applyWorkMax
     /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
-    /// After this time a round of the loop ends, and long work goes on in the next one.
+    /// After this time a round of the loop ends, and long work continues in the next one.
     package var roundMilliseconds: Int64 = 20
     /// A connection on the peer port that has not identified its peer by then is closed.
     package var helloMilliseconds: Int64 = 5000

@@ -8,7 +8,7 @@ extension ReplicaLoop {
     private static let entriesInPlaceMax: UInt64 = 512
 
     /// While a published snapshot exists, each change copies the nodes that it touches. If no reader has used the
-    /// present snapshot, it is released during the changes; a reader that comes meanwhile waits for the next one.
+    /// current snapshot, it is released during the changes; a reader that comes meanwhile waits for the next one.
     func takeOutput() -> ReplicaOutput? {
         let waiting = core.raft.commitIndex.distance(after: core.state.appliedIndex)
         guard waiting > 0, waiting <= Self.entriesInPlaceMax, published.withLock({ !$0.wasRead }) else {

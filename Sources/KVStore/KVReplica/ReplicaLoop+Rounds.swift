@@ -44,7 +44,7 @@ extension ReplicaLoop {
         look { $0.hasMoreToApply } && Clock.milliseconds() - began >= configuration.roundMilliseconds
     }
 
-    /// Schedules the next round; nothing goes on before it. The delay is needed because the event loop looks at its
+    /// Schedules the next round; nothing continues before it. The delay is needed because the event loop looks at its
     /// connections only when no task is due. The second `execute` puts the round behind the events that arrived
     /// meanwhile. To be called at the end of a round, so that the delay is still to come.
     func putOff() {

@@ -1,4 +1,4 @@
-// Reading the state from disk at start. A member with earlier data takes part by its log as soon as it listens, and
+// Reading the state from disk at startup. A member with earlier data takes part by its log as soon as it listens, and
 // reads its state on a separate thread; the caller of `start` waits until both are done.
 import KVCore
 import KVDisk

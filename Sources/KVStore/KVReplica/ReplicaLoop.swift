@@ -56,7 +56,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private(set) var members: [ReplicaMember] = []
     var hasNewMembers = true
     private var isPumping = false
-    /// The next round is scheduled, and goes on with the waiting work.
+    /// The next round is scheduled, and continues with the waiting work.
     var isPutOff = false
     /// The marker file still says that this member started empty and has not caught up.
     private var isNewborn: Bool
@@ -259,7 +259,7 @@ extension ReplicaLoop {
         }
     }
 
-    /// For a watch that has caught up on another thread and goes on here. False: it has not caught up.
+    /// For a watch that has caught up on another thread and continues here. False: it has not caught up.
     func register(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> Bool {

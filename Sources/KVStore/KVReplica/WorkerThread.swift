@@ -14,7 +14,7 @@ final class WorkerThread: Sendable {
     private let ended: Semaphore
 
     /// `name`: shown by the system's tools; at most 15 bytes. `niceness`: as in Linux; threads with a lower one get the
-    /// processor first.
+    /// CPU first.
     init(_ name: String, niceness: Int32 = 0) {
         wakeups = Semaphore()
         ended = Semaphore()
@@ -40,7 +40,7 @@ final class WorkerThread: Sendable {
     /// For the threads on which heartbeats, votes and acknowledgements depend: the process may have many others.
     static let urgent: Int32 = -10
 
-    /// Sets the name that tools show for the present thread; otherwise they show that of its creator.
+    /// Sets the name that tools show for the current thread; otherwise they show that of its creator.
     private static func setName(_ name: String) {
         let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }

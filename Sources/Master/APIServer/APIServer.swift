@@ -184,8 +184,8 @@ package final class APIServer: HTTPService {
         return RequestPath.parse(method: request.method, target: request.target, isWatch: isWatch, fieldName: name)
     }
 
-    /// For authorization, the name in a selector `metadata.name=x` counts as the object's, as in upstream. The selector
-    /// is parsed as for the list itself; one that the list refuses gives no name.
+    /// For authorization, the name in a selector `metadata.name=x` counts as the object's, as in Kubernetes. The
+    /// selector is parsed as for the list itself; one that the list refuses gives no name.
     private static func nameField(_ selector: String) -> String? {
         do {
             let name = try FieldSelector(selector, for: nil).required("metadata.name")

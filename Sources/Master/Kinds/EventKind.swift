@@ -96,7 +96,7 @@ struct EventKind: StoredKind {
     }
 }
 
-/// The members of an event under the names that upstream's messages use, whatever its version.
+/// The members of an event under the names that Kubernetes' messages use, whatever its version.
 private struct EventFields {
     private let object: JSON
     let isStrict: Bool

@@ -16,7 +16,7 @@ final class ControllerMetrics: Sendable {
         families = Dictionary(all, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Shows the controllers' queues under upstream's names.
+    /// Shows the controllers' queues with Kubernetes' names.
     static func follow(_ group: ControllerGroup, _ registry: MetricsRegistry) {
         let depth = registry.gauge("workqueue_depth", help: "Keys that wait for a controller.", labels: ["name"])
         let adds = registry.counter("workqueue_adds_total", help: "Keys that came into a queue.", labels: ["name"])

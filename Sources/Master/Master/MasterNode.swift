@@ -169,7 +169,7 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Hands leadership over, lets requests under way end, closes the data.
+    /// Hands leadership over, lets requests in flight end, closes the data.
     package func stop() async {
         server.drain()
         dismissal.stop()

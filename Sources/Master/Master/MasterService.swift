@@ -17,7 +17,7 @@ struct MasterService: HTTPService {
     private static let prefix = "/tern/"
     let server: APIServer
     let replica: Replica
-    /// PEM of the cluster's authority.
+    /// PEM of the cluster's CA.
     let authority: String
     let configuration: MasterConfiguration
     let keys: KeyService

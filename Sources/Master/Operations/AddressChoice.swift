@@ -1,5 +1,5 @@
 // Chooses the address by which other machines reach this one, if the operator gives none: the address in the network of
-// the master that this machine joins, otherwise the address of the interface with the default route. Pure.
+// the master that this machine joins, otherwise the address of the interface with the default route. No I/O.
 import API
 
 package struct AddressChoice: Sendable {

@@ -1,5 +1,5 @@
 // The settings that all machines of a cluster share: address ranges, addresses of Services, the masters. A master sends
-// them to machines that join, and to workers, which thereby learn about new and removed masters. Pure.
+// them to machines that join, and to workers, which thereby learn about new and removed masters. No I/O.
 import API
 
 package struct ClusterSettings: Hashable, Sendable {

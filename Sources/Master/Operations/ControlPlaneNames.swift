@@ -74,7 +74,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     }
 
     private var all: [String] { (endpointHost.map { [$0] } ?? []) + further }
-    /// As they stand in a certificate.
+    /// As they are in a certificate.
     package var dnsNames: [String] { all.filter { IPAddress($0) == nil } }
     package var addresses: [String] { all.compactMap { IPAddress($0)?.description } }
 

@@ -1,5 +1,5 @@
-// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for
-// each. `tern doctor` gathers the reports; these rules only read them. Pure.
+// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for each.
+// `tern doctor` gathers the reports; these rules only read them. No I/O.
 import API
 
 /// The result of one check.
@@ -9,7 +9,7 @@ package struct Finding: Hashable, Sendable {
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
-    /// An upgrade may go on in spite of the trouble.
+    /// An upgrade may continue in spite of the trouble.
     package var allowsUpgrade = false
 
     package init(_ subject: String, _ trouble: String? = nil, remedy: String? = nil) {

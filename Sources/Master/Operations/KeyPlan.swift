@@ -29,7 +29,7 @@ package struct KeyPlan: Sendable {
         }
     }
 
-    /// The operator's steps before `tern keys finish`. Empty: nothing is under way.
+    /// The operator's steps before `tern keys finish`. Empty: nothing is in progress.
     package var left: [String] {
         guard wanted.stage == .signing else { return [] }
         let work =

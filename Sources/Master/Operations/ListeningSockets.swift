@@ -1,4 +1,4 @@
-// The sockets that listen on a machine, from the kernel's tables /proc/net/tcp and /proc/net/tcp6 (proc(5)). Pure.
+// The sockets that listen on a machine, from the kernel's tables /proc/net/tcp and /proc/net/tcp6 (proc(5)). No I/O.
 
 package enum ListeningSockets {
     /// The kernel's number for the state LISTEN.

@@ -7,7 +7,7 @@ package enum MasterTicket {
     package static let secondsDefault: Int64 = 2 * 3600
     package static let member = "identity"
 
-    /// Why a token for masters may not live as long as this; 0: for ever.
+    /// Why a token for masters may not live as long as this; 0: forever.
     package static func problem(seconds: Int64) -> String? {
         seconds > 0
             ? nil

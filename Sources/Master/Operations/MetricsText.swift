@@ -1,4 +1,4 @@
-// Parses metrics in the text format of Prometheus, as far as `tern doctor` needs them: names, labels, values. Pure.
+// Parses metrics in the text format of Prometheus, as far as `tern doctor` needs them: names, labels, values. No I/O.
 
 package struct MetricsText: Sendable {
     package struct Sample: Hashable, Sendable {

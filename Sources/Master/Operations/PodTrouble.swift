@@ -158,7 +158,7 @@ package struct PodTrouble: Sendable {
         return "deployment/\(name.prefix(upTo: name.lastIndex(of: "-") ?? name.endIndex))"
     }
 
-    /// A step before the containers that fails again and again: volumes, sandbox, network.
+    /// A step before the containers that fails repeatedly: volumes, sandbox, network.
     private var preparation: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let last = warnings.last else { return nil }
         let reason = last["reason"]?.string ?? ""

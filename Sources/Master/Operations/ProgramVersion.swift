@@ -1,4 +1,4 @@
-// The version of a Tern program, as masters and nodes report it: v1.36.0+tern.1. Pure.
+// The version of a Tern program, as masters and nodes report it: v1.36.0+tern.1. No I/O.
 
 package struct ProgramVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String

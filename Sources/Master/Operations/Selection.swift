@@ -1,5 +1,5 @@
 // Parses the arguments by which a user names objects: `namespace/shop`, `deployment/web service/web`, `configmaps`,
-// `deployment web api`, with the names and short names that kubectl accepts. Pure.
+// `deployment web api`, with the names and short names that kubectl accepts. No I/O.
 import API
 
 /// The arguments name no valid objects.

@@ -120,7 +120,7 @@ package struct UpgradePlan: Sendable {
         version.description + (build.map { " (\($0.summary))" } ?? "")
     }
 
-    /// A warning if members that count as done may run another program all the same.
+    /// A warning if members that count as done may run another program anyway.
     private var uncertainty: String? {
         guard members.contains(where: runsTarget) else { return nil }
         guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }

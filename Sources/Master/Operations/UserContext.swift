@@ -8,7 +8,7 @@ package struct UserContextError: Error, Sendable, Hashable, CustomStringConverti
 }
 
 package struct UserContext: Sendable {
-    /// A text that stands in the file itself, or in another one.
+    /// A text that is in the file itself, or in another one.
     package enum Source: Sendable, Hashable {
         case inline([UInt8])
         case file(String)

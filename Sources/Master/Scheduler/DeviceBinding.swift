@@ -6,7 +6,7 @@ import API
 extension Binding {
     /// Keeps a claim as long as it has devices.
     static let deviceProtection = "resource.kubernetes.io/delete-protection"
-    /// The time limit for preparing devices; upstream's default.
+    /// The time limit for preparing devices; Kubernetes' default.
     private static let devicesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
     private static let attemptsMax = 5

@@ -12,7 +12,7 @@ package struct Attempt: Sendable {
     package var maySearch = false
     /// Claims whose volumes are chosen with the node.
     package var openClaims: [String] = []
-    /// Claims for devices to reserve for the pod.
+    /// ResourceClaims to reserve for the pod.
     package var devices: [ClaimedDevices] = []
     /// A claim whose devices no node can use: it gives them back.
     package var movable: ClaimedDevices?

@@ -158,7 +158,7 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
-    /// Makes decisions while pods wait and fewer than `writesMax` writes are under way.
+    /// Makes decisions while pods wait and fewer than `writesMax` writes are in progress.
     private func pump(_ state: inout State) {
         guard let client = state.client else { return }
         let term = state.term

@@ -4,7 +4,7 @@
 import API
 
 extension Binding {
-    /// The time limit for binding volumes; upstream's default.
+    /// The time limit for binding volumes; Kubernetes' default.
     private static let volumesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
 

@@ -49,7 +49,7 @@ package struct BackendTable: Sendable {
     /// Probes in a row that must succeed before a failed backend is active again.
     package static let recoveryProbes = 2
     /// Failed probes after which a backend that refuses connections loses those that it has: about 3 s. A server that
-    /// stops takes no new ones and still answers the requests under way.
+    /// stops takes no new ones and still answers the requests in flight.
     package static let leavingProbes = 10
 
     private struct Row: Sendable {

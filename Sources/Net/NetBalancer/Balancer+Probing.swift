@@ -36,7 +36,7 @@ extension Balancer {
         if isSuspicious != false { watchSilence() }
     }
 
-    /// Probes now, unless a round is under way. `due`: when this round should have begun.
+    /// Probes now, unless a round is in progress. `due`: when this round should have begun.
     func startRound(due: NIODeadline? = nil) {
         let round: (backends: [Backend], limit: TimeAmount)? = state.withLock { state in
             guard !state.isStopped else { return nil }

@@ -1,4 +1,4 @@
-// DNS messages (RFC 1035 §4, EDNS RFC 6891): decoded from and encoded to bytes. Pure. Malformed input is an error,
+// DNS messages (RFC 1035 §4, EDNS RFC 6891): decoded from and encoded to bytes. No I/O. Malformed input is an error,
 // never a trap: every length is checked, a compression pointer must point backwards, and the number of records is
 // bounded by the bytes.
 
@@ -29,7 +29,7 @@ package enum DNSCode {
     package static let nameError: UInt8 = 3
     package static let notImplemented: UInt8 = 4
     package static let refused: UInt8 = 5
-    /// An extended code: its upper bits stand in the EDNS record.
+    /// An extended code: its upper bits are in the EDNS record.
     package static let badVersion: UInt8 = 16
 }
 

@@ -131,7 +131,7 @@ package final class GRPCChannel: Sendable {
         return (usable, pending)
     }
 
-    /// Closes the connection; calls under way fail with `.unavailable`.
+    /// Closes the connection; calls in flight fail with `.unavailable`.
     package func close() async {
         let last = connection.withLock { connection in
             defer { connection = .closed }

@@ -1,5 +1,5 @@
-// The five-byte message prefix of gRPC over HTTP/2, and percent-encoding of status messages. Pure. It must never accept
-// a message above the limit or a compressed one (none is ever offered).
+// The five-byte message prefix of gRPC over HTTP/2, and percent-encoding of status messages. No I/O. It must never
+// accept a message above the limit or a compressed one (none is ever offered).
 import NIOCore
 import NIOHPACK
 

@@ -73,7 +73,7 @@ extension GRPCServerConnection {
     private func sendPending(_ stream: GRPCServerStream) {
         while stream.pending.count > 0, context?.channel.isWritable ?? false {
             let length = min(stream.pending.count, sendWindow, stream.sendWindow, peer.frameBytes)
-            // Above this mark the write makes the channel unwritable; sending goes on when it is writable again.
+            // Above this mark the write makes the channel unwritable; sending continues when it is writable again.
             guard length > 0, output.readableBytes <= GRPCServer.unsentBytesMax else { break }
             output.writeFrame(.data, stream: stream.id, length: length)
             let whole = stream.pending.take(length, &output)

@@ -8,7 +8,7 @@ package struct AllowedNames: Hashable, Sendable {
     /// DNS names and addresses; a certificate must be valid for one of them, and may have a wildcard.
     package private(set) var hosts: [String] = []
 
-    /// Every certificate of the authority.
+    /// Every certificate of the CA.
     package init() {}
 
     /// Comma-separated lists; nil or empty: no condition. Both at once are refused, as in etcd.

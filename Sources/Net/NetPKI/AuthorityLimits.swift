@@ -20,9 +20,9 @@ struct AuthorityLimits {
         }
     }
 
-    /// `below`: the certificates from the leaf to the one that this authority signed.
+    /// `below`: the certificates from the leaf to the one that this CA signed.
     func check(_ below: [Certificate]) throws(PKIError) {
-        // Authorities that renewed themselves do not count.
+        // CAs that renewed themselves do not count.
         let between = below.dropFirst().count { $0.subject != $0.issuer }
         if let authoritiesMax, between > authoritiesMax {
             throw .untrusted("x509: too many intermediates for path length constraint")

@@ -2,7 +2,7 @@
 import NIOSSL
 
 package enum AuthorityText {
-    /// Why a PEM text contains no authority, in the words of Go's client; nil: it contains one at least.
+    /// Why a PEM text contains no CA, in the words of Go's client; nil: it contains one at least.
     package static func problem(_ pem: String) -> String? {
         let blocks = blocks(pem)
         if blocks.isEmpty { return "unable to load root certificates: unable to parse bytes as PEM block" }

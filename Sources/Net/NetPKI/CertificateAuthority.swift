@@ -1,5 +1,5 @@
-// A certificate authority: creates a self-signed CA, issues leaf certificates with new keys, and signs requests. Keys
-// are P-256 unless RSA is requested. It never writes files and never logs a key.
+// A CA: creates a self-signed CA, issues leaf certificates with new keys, and signs requests. Keys are P-256 unless RSA
+// is requested. It never writes files and never logs a key.
 import Crypto
 import FoundationEssentials
 import SwiftASN1
@@ -44,20 +44,20 @@ package struct CertificateSpec: Sendable {
 /// The machine's clock, in seconds since 1970.
 package func wallClockSeconds() -> Int64 { Clock.now() / 1_000_000_000 }
 
-/// One authority: a self-signed certificate and its key. While it is replaced, its text has further certificates.
+/// One CA: a self-signed certificate and its key. While it is replaced, its text has further certificates.
 package struct CertificateAuthority: Sendable {
     /// Certificates are valid from this long before `now`, so that a machine with a slow clock accepts them.
     package static let clockSkewSeconds: Int64 = 300
 
     package static let foreignKey = PKIError.malformed("the key does not belong to the certificate")
 
-    /// Every authority that is trusted, this one first.
+    /// Every CA that is trusted, this one first.
     package let certificatePEM: String
     package let keyPEM: String
     private let certificate: Certificate
     private let key: Certificate.PrivateKey
 
-    /// Makes a new authority. Ten years by default.
+    /// Makes a new CA. Ten years by default.
     package static func make(
         commonName: String, validitySeconds: Int64 = 3650 * 86_400, now: Int64 = wallClockSeconds()
     ) throws(PKIError) -> CertificateAuthority {
@@ -69,7 +69,7 @@ package struct CertificateAuthority: Sendable {
         return try CertificateAuthority(certificatePEM: pemText(made), keyPEM: key.pemRepresentation)
     }
 
-    /// Reads an authority from its two PEM texts. The key decides which certificate is the authority's own.
+    /// Reads a CA from its two PEM texts. The key decides which certificate is the CA's own.
     package init(certificatePEM: String, keyPEM: String) throws(PKIError) {
         var all: [Certificate] = []
         for der in try pemCertificates(certificatePEM) { all.append(try readCertificate(der: der)) }
@@ -103,10 +103,10 @@ package struct CertificateAuthority: Sendable {
         return IssuedCertificate(certificatePEM: pem, keyPEM: key.pemRepresentation)
     }
 
-    /// The certificate of this authority alone.
+    /// The certificate of this CA alone.
     package var ownPEM: String { pemText(certificate) }
 
-    /// False: another authority is above it.
+    /// False: another CA is above it.
     package var isSelfSigned: Bool { signs(certificate, certificate) }
 
     /// Cross-signs this CA with `older`. A server sends the result with its own certificate, so that clients that trust

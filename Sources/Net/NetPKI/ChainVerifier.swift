@@ -4,7 +4,7 @@
 import FoundationEssentials
 import X509
 
-/// The accepted authorities of client certificates.
+/// The accepted CAs of client certificates.
 package struct TrustBundle: Sendable {
     /// How many intermediates a chain may have.
     package static let depthMax = 4

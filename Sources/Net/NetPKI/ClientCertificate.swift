@@ -20,14 +20,14 @@ package struct ClientCertificate: Sendable, Equatable {
     package var issuerCommonName: String
     package var notBefore: Int64
     package var notAfter: Int64
-    /// The end of trust in it: its own, or that of an authority above it that ends earlier.
+    /// The end of trust in it: its own, or that of a CA above it that ends earlier.
     package var trustedUntil: Int64
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.
     package var fingerprintSHA256: String
-    /// Verified by the authorities of users: the subject is the user.
+    /// Verified by the CAs of users: the subject is the user.
     package var isUser = true
-    /// Verified by the authority of front proxies: the holder may name users in headers.
+    /// Verified by the CA of front proxies: the holder may name users in headers.
     package var isFrontProxy = false
 
     /// Reads one DER certificate.

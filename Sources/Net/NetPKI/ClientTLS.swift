@@ -1,6 +1,6 @@
-// The TLS settings of a client: the authorities that it trusts, its certificate, and the server name that it expects.
-// One object serves all connections of a client and can be replaced at run time (a rotated certificate).
-// It must never connect without verification unless the caller asked for that by name.
+// The TLS settings of a client: the CAs that it trusts, its certificate, and the server name that it expects. One
+// object serves all connections of a client and can be replaced at run time (a rotated certificate). It must never
+// connect without verification unless the caller asked for that by name.
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -23,8 +23,8 @@ package final class ClientTLS: Sendable {
     /// The name to verify instead of the host that is dialled.
     package let serverName: String?
 
-    /// `trustRootsPEM` nil trusts the machine's authorities. `skipsVerification` is for probes only (upstream's do
-    /// not verify).
+    /// `trustRootsPEM` nil trusts the system's trust store. `skipsVerification` is for probes only (upstream's do not
+    /// verify).
     package init(
         trustRootsPEM: String?, identity: TLSIdentity? = nil, serverName: String? = nil,
         alpn: [String] = ["h2", "http/1.1"], skipsVerification: Bool = false, rules: TLSRules = TLSRules()
@@ -47,7 +47,7 @@ package final class ClientTLS: Sendable {
         current.withLock { $0 = Current(identity: identity, contexts: [:], changes: $0.changes + 1) }
     }
 
-    /// New connections trust these authorities.
+    /// New connections trust these CAs.
     package func replace(trustRootsPEM: String) throws(PKIError) {
         let read = try readTrustRoots(trustRootsPEM)
         roots.withLock { $0 = .certificates(read) }

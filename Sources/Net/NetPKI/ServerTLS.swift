@@ -70,8 +70,8 @@ package final class ServerTLS: Sendable {
     private let rules: TLSRules
     private let current: Mutex<Current>
 
-    /// `alpn` is the list offered, best first: `["h2", "http/1.1"]`, `["h2"]`, or empty. `frontProxyCAPEM` has the
-    /// authorities of proxies that name users in headers.
+    /// `alpn` is the list offered, best first: `["h2", "http/1.1"]`, `["h2"]`, or empty. `frontProxyCAPEM` has the CAs
+    /// of proxies that name users in headers.
     package init(
         identity: TLSIdentity, clientCAPEM: String? = nil, frontProxyCAPEM: String? = nil,
         policy: ClientCertificatePolicy? = nil, alpn: [String] = ["h2", "http/1.1"], rules: TLSRules = TLSRules()

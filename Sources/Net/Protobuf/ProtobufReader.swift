@@ -1,6 +1,6 @@
 // Reads the fields of a protobuf message one after the other. The caller knows the message's definition and picks the
-// fields by number; fields that it does not read are skipped. Pure. Hostile bytes end in an error, never in a trap or a
-// read outside the message: each tag and length is checked.
+// fields by number; fields that it does not read are skipped. No I/O. Hostile bytes end in an error, never in a trap or
+// a read outside the message: each tag and length is checked.
 
 /// The reason why bytes are not a protobuf message, or not the expected one. The texts are those of Go's decoder.
 package struct ProtobufError: Error, Sendable, Hashable, CustomStringConvertible {

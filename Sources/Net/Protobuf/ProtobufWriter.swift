@@ -1,4 +1,4 @@
-// Writes a protobuf message field by field. The caller gives the field numbers of the message's definition. Pure.
+// Writes a protobuf message field by field. The caller gives the field numbers of the message's definition. No I/O.
 
 /// Builds one message. Methods that are named after a type leave out default values (0, false, empty), as proto3 does.
 /// Methods named `field` write every value: Kubernetes' messages contain default values too.

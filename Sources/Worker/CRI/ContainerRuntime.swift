@@ -16,7 +16,7 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
     package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }
     package var description: String { message }
-    /// As upstream prints it in events.
+    /// As Kubernetes prints it in events.
     package var rpcDescription: String { "rpc error: code = \(Self.name(code)) desc = \(message)" }
 
     private static let names = [

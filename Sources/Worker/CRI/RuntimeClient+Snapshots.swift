@@ -53,7 +53,7 @@ extension RuntimeClient {
         do throws(RuntimeError) {
             return try await mounts("View", parent: layers)
         } catch {
-            // An earlier try, or an earlier kubelet, made it.
+            // An earlier try, or a previous kubelet process, made it.
             guard error.code == Self.alreadyExists else { throw error }
             return try await mounts("Mounts", parent: "")
         }

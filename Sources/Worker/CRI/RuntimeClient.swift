@@ -8,7 +8,7 @@ package struct RuntimeClient: ContainerRuntime {
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
-    /// Upstream's default for calls that neither stop, pull nor execute.
+    /// Kubernetes' default for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
     static let pullSeconds: Int64 = 3600
     /// For commands without a limit of their own: hooks end with their container or with the pod's grace period.

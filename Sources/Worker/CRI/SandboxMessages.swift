@@ -35,7 +35,7 @@ package struct NamespaceOptions: Sendable, Equatable {
 
 /// Ids of a pod: 0 inside is `first` on the machine.
 package struct UserRange: Sendable, Hashable {
-    /// Ids of one pod, as upstream.
+    /// Ids of one pod, as in Kubernetes.
     package static let count: UInt32 = 65_536
     package var first: UInt32
     package init(first: UInt32) { self.first = first }

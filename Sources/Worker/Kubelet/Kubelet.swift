@@ -46,7 +46,7 @@ package final class Kubelet: Sendable {
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
         admitPod: @escaping @Sendable (NetworkedPod) async throws -> Void = { _ in }
     ) throws(PKIError) {
-        // On a connection of its own: the stream lives as long as the kubelet.
+        // On its own connection: the stream lives as long as the kubelet.
         let connection = RuntimeClient.connect(endpoint: configuration.runtimeEndpoint, group: group)
         self.events = events ?? RuntimeEvents(channel: connection.channel, logger: logger)
         self.configuration = configuration

@@ -1,6 +1,6 @@
 // The CNI configuration that the container runtime reads: point-to-point links, so that every packet of a pod passes
-// the node's own routing and service rules. Service meshes and others add plugins behind Tern's: only Tern's own part of
-// the file is ever changed. Pure.
+// the node's own routing and service rules. Service meshes and others add plugins behind Tern's: only Tern's own part
+// of the file is ever changed. No I/O.
 import API
 
 /// Why a file cannot be changed in place.

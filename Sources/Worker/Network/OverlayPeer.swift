@@ -41,7 +41,7 @@ package struct OverlayPeer: Hashable, Sendable {
         if podNetworks.isEmpty || addresses.isEmpty { return nil }
     }
 
-    /// Nil for what cannot stand in the 24 bits of a packet.
+    /// Nil for what cannot be in the 24 bits of a packet.
     package static func tunnelNumber(_ text: String) -> UInt32? {
         UInt32(text).flatMap { (1..<1 << 24).contains($0) ? $0 : nil }
     }

@@ -44,7 +44,7 @@ struct ElementChanges {
     private(set) var removed: [String: [SetElement]] = [:]
     private(set) var added: [String: [SetElement]] = [:]
 
-    /// Elements of one key that stand at the same place of `elements` have the same key in the kernel.
+    /// Elements of one key that are at the same place of `elements` have the same key in the kernel.
     mutating func add(_ key: MapKey, _ old: MapValue?, _ new: MapValue?) {
         guard old != new else { return }
         let (old, new) = (old?.elements(key) ?? [], new?.elements(key) ?? [])

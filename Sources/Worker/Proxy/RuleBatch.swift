@@ -1,6 +1,6 @@
 // The bytes of one nftables transaction, as nfnetlink wants them: a begin, messages for tables, chains, sets, elements
-// and rules, an end. Pure. libnftables reads all chains and sets of the machine before each command, which takes 0.1 s
-// with 10,000 services; these messages make that unnecessary.
+// and rules, an end. No I/O. libnftables reads all chains and sets of the machine before each command, which takes 0.1
+// s with 10,000 services; these messages make that unnecessary.
 import API
 import CLinux
 import Network
@@ -33,7 +33,7 @@ package struct RuleBatch {
     /// The finished batch, and the number of its last message, which asks for an acknowledgement.
     package mutating func finish() -> (bytes: [UInt8], last: UInt32) {
         let last = sequence - 1
-        // Flags stand in bytes 6 and 7 of a message's header.
+        // Flags are in bytes 6 and 7 of a message's header.
         bytes[lastMessageAt + 6] |= UInt8(NLM_F_ACK)
         control(Self.end)
         return (bytes, last)

@@ -1,5 +1,5 @@
 // All services and endpoints of one address family that the proxy knows, and which services changed since the last
-// update, so that a change of one endpoint does not touch the others. Pure.
+// update, so that a change of one endpoint does not touch the others. No I/O.
 import API
 import Network
 

@@ -60,8 +60,8 @@ enum EndpointMap: String, CaseIterable, Sendable {
 }
 
 extension [ServiceTarget] {
-    /// The same endpoints, with those that also stand in `old` at their places there as far as possible: only the
-    /// others change in the kernel's map. Each endpoint stands here once.
+    /// The same endpoints, with those that also are in `old` at their places there as far as possible: only the others
+    /// change in the kernel's map. Each endpoint stands here once.
     package func placed(like old: [ServiceTarget]) -> [ServiceTarget] {
         let (present, before) = (Set(self), Set(old))
         let kept = old.map { present.contains($0) ? $0 : nil }

@@ -58,7 +58,7 @@ package struct Containerd: Sendable {
         return text
     }
 
-    /// Ends a containerd that an earlier worker started with another configuration. Its containers go on.
+    /// Ends a containerd that an earlier worker started with another configuration. Its containers continue.
     private func endOutdated(_ configuration: String, _ logger: Logger) throws {
         guard answers(), Files.exists(configurationFile), try Files.text(configurationFile) != configuration else {
             return
@@ -74,8 +74,8 @@ package struct Containerd: Sendable {
         while answers(), monotonicMilliseconds() < deadline { usleep(10_000) }
     }
 
-    /// Starts containerd again when it has died, until the task is cancelled. Its containers go on meanwhile: each has
-    /// a shim. It never kills a containerd that is merely slow.
+    /// Starts containerd again when it has died, until the task is cancelled. Its containers continue meanwhile: each
+    /// has a shim. It never kills a containerd that is merely slow.
     package func keepRunning(_ started: pid_t?, logger: Logger) async {
         var child = started
         var retryAt = 0

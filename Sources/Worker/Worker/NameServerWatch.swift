@@ -42,7 +42,7 @@ package struct NameServerWatch: Sendable {
         return text
     }
 
-    /// The addresses in a resolv.conf(5). Pure.
+    /// The addresses in a resolv.conf(5). No I/O.
     package static func servers(_ text: String) -> [String] {
         text.split(whereSeparator: \.isNewline).compactMap { line in
             let words = line.split(whereSeparator: \.isWhitespace)

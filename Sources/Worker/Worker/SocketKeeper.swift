@@ -144,7 +144,7 @@ package struct SocketKeeper: Sendable {
                 return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
             }
         }
-        // The port stands at the same place in both kinds of addresses.
+        // The port is at the same place in both kinds of addresses.
         let port = withUnsafeBytes(of: &storage) {
             UInt16(bigEndian: $0.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
         }

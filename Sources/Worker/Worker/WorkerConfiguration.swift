@@ -17,7 +17,7 @@ package struct WorkerConfiguration: Sendable {
     package var network: NodeNetwork
     package var dataDirectory: String
     package var masters: [Backend]
-    /// The cluster's authority, and the node's certificates and keys.
+    /// The cluster's CA, and the node's certificates and keys.
     package var files: NodeFiles
     /// The commit that this program reports; nil: unknown.
     package var build: ProgramBuild?
@@ -75,12 +75,12 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var taints: [(key: String, value: String, effect: String)] = []
     /// Images that are pulled at a time; nil: any number.
     package var imagePullsMax: Int?
-    /// Processors that no container gets for itself; nil: no container has processors of its own.
+    /// CPUs that no container gets for itself; nil: no container has CPUs of its own.
     package private(set) var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package private(set) var topology = TopologySettings()
     package private(set) var swapBehavior = SwapBehavior.noSwap
-    /// The maker of control groups, for a container runtime that does not say; nil: unknown.
+    /// The cgroup driver, for a container runtime that does not say; nil: unknown.
     package private(set) var groupDriver: GroupDriver?
     /// When a container has too little memory, the kernel ends one of its processes instead of all.
     package var endsSingleProcesses = false
@@ -144,9 +144,9 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// With the policy `static` containers get processors of their own, but none of these (`0,2-3`), which otherwise
-    /// are only as many as pods cannot request. Without a list, as many as `limits` reserves. False for another policy,
-    /// and when no processor or all of them would be reserved.
+    /// With the policy `static` containers get CPUs of their own, but none of these (`0,2-3`), which otherwise are only
+    /// as many as pods cannot request. Without a list, as many as `limits` reserves. False for another policy, and when
+    /// no CPU or all of them would be reserved.
     package mutating func setProcessors(policy: String, reserved text: String?) -> Bool {
         let machine = CPUTopology.read(topology.systemDirectory)
         let amount = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
@@ -161,10 +161,10 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// Takes the folder in which the kernel shows processors and NUMA nodes; it comes before all that names them.
+    /// Takes the folder in which the kernel shows CPUs and NUMA nodes; it comes before all that names them.
     package mutating func setSystemDirectory(_ path: String) { topology.systemDirectory = path }
 
-    /// Takes upstream's names; false for anything else, and for a machine with too many NUMA nodes.
+    /// Takes Kubernetes' names; false for anything else, and for a machine with too many NUMA nodes.
     package mutating func setTopology(policy: String, scope: String) -> Bool {
         guard let scope = TopologyScope(rawValue: scope) else { return false }
         topology.scope = scope

@@ -86,7 +86,8 @@ package final class WorkerNode: Sendable {
             zone: shared, group: group, logger: logger)
     }
 
-    /// Runs until the task is cancelled or a part cannot go on. `started`: the node's addresses and its runtime answer.
+    /// Runs until the task is cancelled or a part cannot continue. `started`: the node's addresses and its runtime
+    /// answer.
     package func run(started: () -> Void = {}) async throws {
         let addresses = configuration.network
         for family in addresses.lackingFamilies {
@@ -315,7 +316,7 @@ package final class WorkerNode: Sendable {
     }
 
     /// `/healthz`, `/livez` and `/proxyMode` as kube-proxy has them. A port that is taken is reported, and the worker
-    /// goes on.
+    /// continues.
     private func startProxyHealth(_ host: String, _ port: Int) async -> HTTPServer? {
         let (services, started, isOwn) = (services, wallMilliseconds(), port == configuration.proxyStatusPort)
         let service = HTTPClosureService { request, response in

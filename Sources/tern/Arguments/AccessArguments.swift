@@ -128,7 +128,7 @@ struct AccessArguments: ParsableArguments {
 
     private static let rereadSeconds = 60
 
-    /// Reads the authentication file again when it changes. A file with faults has no effect.
+    /// Reads the authentication file again when it changes. An invalid file is ignored.
     func follow(_ master: MasterNode, issuers: [String], _ logger: Logger) {
         authorization.follow(master, logger)
         guard let path = authenticationConfig else { return }

@@ -108,7 +108,7 @@ extension AuthorizationArguments {
         return AuthorizationServer(endpoint: server.endpoint, target: server.target, tls: tls, token: server.token)
     }
 
-    /// Reads the file again when it changes. A file with faults has no effect.
+    /// Reads the file again when it changes. An invalid file is ignored.
     func follow(_ master: MasterNode, _ logger: Logger) {
         guard let path = authorizationConfig else { return }
         Task {

@@ -1,4 +1,4 @@
-// The flags of `tern worker` about control groups, named as the kubelet's flag and setting.
+// The flags of `tern worker` about cgroups, named as the kubelet's flag and setting.
 import ArgumentParser
 import Worker
 

@@ -40,7 +40,7 @@ struct ServiceAccountArguments: ParsableArguments {
         }
     }
 
-    /// The issuers whose tokens no outside issuer may claim.
+    /// The issuers whose tokens no external issuer may claim.
     func ownIssuers(domain: String) -> [String] {
         var settings = ServiceAccountSettings()
         settings.issuers = issuers

@@ -1,5 +1,5 @@
 // `tern join`: makes this machine a worker or a further master of a cluster, with the command that a master printed. It
-// trusts the masters only if the hash of their certificate authority equals `--ca-hash`.
+// trusts the masters only if the hash of their CA equals `--ca-hash`.
 import API
 import APIClient
 import ArgumentParser
@@ -140,8 +140,8 @@ struct JoinCommand: AsyncParsableCommand {
         }
     }
 
-    /// Issues the certificate of a worker on a master from the local authority. The masters refuse a join token for a
-    /// master's name.
+    /// Issues the certificate of a worker on a master from the local CA. The masters refuse a join token for a master's
+    /// name.
     private func takeCertificate(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
         guard try NodeJoin.pinned(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
             throw CommandFailure("this machine is a master of another cluster")

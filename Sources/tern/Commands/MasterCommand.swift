@@ -173,7 +173,7 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
-    /// Half of the processors serve connections: the store and the plans of writes have threads of their own.
+    /// Half of the CPUs serve connections: the store and the plans of writes have threads of their own.
     private static var threadCount: Int { min(max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2), 16) }
 
     private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {

@@ -67,7 +67,7 @@ struct MasterJoin {
     }
 
     /// Removes the master of this name from the cluster when it was another machine that answers no more. Throws when
-    /// it answers. Nothing here is changed: the identity stands in a folder of its own meanwhile.
+    /// it answers. Nothing here is changed: the identity is in its own folder meanwhile.
     private func takePlace(_ contents: [String: String]) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)

@@ -130,7 +130,7 @@ struct UpgradeCommand: ParsableCommand {
                     + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
         }
 
-        /// Without a valid authority no request succeeds.
+        /// Without a valid CA no request succeeds.
         private func checkAuthority(_ access: ClusterAccess.Access) throws {
             let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
             guard end < Timestamp.nowSeconds() else { return }

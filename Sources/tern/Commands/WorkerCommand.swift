@@ -260,7 +260,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
     }
 
-    /// Processors, pulls and the machine's shutdown.
+    /// CPUs, pulls and the machine's shutdown.
     private func setLimits(of configuration: inout WorkerConfiguration) throws {
         try topology.set(&configuration)
         try node.set(&configuration, isAddressChosen: nodeIp != nil)

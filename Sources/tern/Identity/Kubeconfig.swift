@@ -13,7 +13,7 @@ extension ClusterIdentity {
     }
 }
 
-/// A kubeconfig with one cluster, one user and one context. Pure.
+/// A kubeconfig with one cluster, one user and one context. No I/O.
 enum Kubeconfig {
     static func text(authorityPEM: String, _ admin: IssuedCertificate, server: String) -> String {
         func base64(_ text: String) -> String { Base64.encode(Array(text.utf8)) }

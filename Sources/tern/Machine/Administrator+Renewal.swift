@@ -4,7 +4,7 @@ import Operations
 import Worker
 
 extension Administrator {
-    /// Reissues this machine's files, after the cluster's authority has changed.
+    /// Reissues this machine's files, after the cluster's CA has changed.
     static func renewFiles(_ directory: String) throws {
         if let layout = try Layout.unlessInstalled(.master) { return try Cluster(layout: layout).renewClientFiles() }
         guard let master = try InstalledMaster.here() else { return }

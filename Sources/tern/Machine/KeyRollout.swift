@@ -50,7 +50,7 @@ struct KeyRollout {
 
     func close() async { await access.client.shutdown() }
 
-    /// Reissues the administrators' files of this machine, which the cluster's authority signs.
+    /// Reissues the administrators' files of this machine, which the cluster's CA signs.
     func renewFiles(_ key: ClusterKey) throws {
         if isLocal && key == .cluster { try Administrator.renewFiles(directory) }
     }

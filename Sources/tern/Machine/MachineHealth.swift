@@ -46,7 +46,7 @@ struct MachineHealth {
             : [Finding(subject, "it does not start with the machine", remedy: "systemctl enable \(unit)")]
     }
 
-    /// The files of a running store may be deleted: it goes on, and has nothing at its next start.
+    /// The files of a running store may be deleted: it continues, and has nothing at its next start.
     private func store(_ settings: ServiceFlags) throws -> [Finding] {
         let store = "\(settings["--data-dir"] ?? machine.dataDir)/store"
         guard !Files.exists("\(store)/state.sqlite"), MachineServices.hasSystemd else { return [] }

@@ -48,7 +48,7 @@ struct MachineServices: ParsableArguments {
         try start(role, units, isAnew: true)
     }
 
-    /// The same, but a service that runs or is starting goes on undisturbed.
+    /// The same, but a service that runs or is starting continues undisturbed.
     func runUnlessActive(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
         try start(role, units, isAnew: false)
     }

@@ -37,7 +37,7 @@ extension CELValue {
 }
 
 extension CELStructure {
-    /// Upstream's message if a type name contradicts its field (`Object{spec: Object.status{}}`); nil: none does.
+    /// Kubernetes' message if a type name contradicts its field (`Object{spec: Object.status{}}`); nil: none does.
     package var typeMismatch: String? {
         if typeName == "JSONPatch" {
             guard case .structure(let inner) = field("value") else { return nil }

@@ -72,7 +72,7 @@ final class Expression {
     let offset: Int
     /// The length of the longest path from this node down.
     let height: Int
-    /// The nesting by upstream's rules: counts operators, selections and calls of members, but no nodes that macros
+    /// The nesting by Kubernetes' rules: counts operators, selections and calls of members, but no nodes that macros
     /// add.
     var nesting: Int
 
@@ -134,7 +134,7 @@ final class Expression {
     }
 }
 
-/// The functions behind operators, with upstream's names, which appear in messages.
+/// The functions behind operators, with Kubernetes' names, which appear in messages.
 enum Operator {
     static let conditional = "_?_:_", and = "_&&_", or = "_||_", not = "!_", negate = "-_"
     static let equals = "_==_", notEquals = "_!=_", `in` = "@in"

@@ -1,6 +1,6 @@
 // Turns the schema of a CustomResourceDefinition (`openAPIV3Schema`) into a `CELSchema`. Parts that expressions may not
 // read are left out: properties without a type, and lists and maps of them. Sizes without a limit are estimated from
-// the largest request, as in upstream, since the cost estimates of rules depend on them.
+// the largest request, as in Kubernetes, since the cost estimates of rules depend on them.
 import API
 
 extension CELSchema {

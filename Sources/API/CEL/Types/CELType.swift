@@ -50,7 +50,7 @@ extension CELType: CustomStringConvertible {
         }
     }
 
-    /// The name that `type(x)` prints, also in upstream's messages about results: `google.protobuf.Timestamp`,
+    /// The name that `type(x)` prints, also in Kubernetes' messages about results: `google.protobuf.Timestamp`,
     /// `null_type`.
     package var declared: String {
         switch self {

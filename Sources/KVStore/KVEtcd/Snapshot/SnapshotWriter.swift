@@ -23,7 +23,7 @@ package struct SnapshotWriter {
     private var times: [RevisionTime] = []
     private let isWanted: () -> Bool
 
-    /// `isWanted` is asked now and then; when it returns false, an error is thrown.
+    /// `isWanted` is asked periodically; when it returns false, an error is thrown.
     package init(_ export: StoreExport, isWanted: @escaping () -> Bool = { true }) {
         self.isWanted = isWanted
         self.export = export

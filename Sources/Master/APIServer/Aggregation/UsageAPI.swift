@@ -25,7 +25,7 @@ enum UsageAPI {
     ]
 }
 
-/// The usage of one node and its pods, read from the kubelet's `/stats/summary`. Pure.
+/// The usage of one node and its pods, read from the kubelet's `/stats/summary`. No I/O.
 struct NodeUsage: Sendable {
     var node: JSON
     /// By `namespace/name`.

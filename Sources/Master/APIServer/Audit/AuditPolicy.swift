@@ -57,7 +57,7 @@ package struct AuditPolicy: Sendable {
             throw Problem(description: "must be a Policy of audit.k8s.io/v1")
         }
         var issues = Issues()
-        // Unknown fields are ignored, as in upstream.
+        // Unknown fields are ignored, as in Kubernetes.
         FileShape.auditPolicy.check(file, at: .root, refusesUnknown: false, &issues)
         let usual = Self.stages(file, at: "", &issues)
         let omits = file["omitManagedFields"] == true

@@ -21,7 +21,7 @@ package struct AuditDelivery: Sendable, Hashable {
     package enum Mode: String, Sendable, CaseIterable {
         /// Events wait in a buffer. A full buffer drops new ones.
         case batch
-        /// A request goes on, and its answer is sent, when the backend has the event. No event is dropped for lack of
+        /// A request continues, and its answer is sent, when the backend has the event. No event is dropped for lack of
         /// room.
         case blocking
         /// The same, and a request fails when its first event is not stored.

@@ -39,8 +39,8 @@ final class AuditTrail: Sendable {
     /// The request leaves no events.
     func drop() { state.withLock { $0.isOver = true } }
 
-    /// Writes the first event. A request with wrong credentials has none. `then` is called when the request may go on;
-    /// its argument is false if it must not.
+    /// Writes the first event. A request with wrong credentials has none. `then` is called when the request may
+    /// continue; its argument is false if it must not.
     func begin(then: @escaping @Sendable (Bool) -> Void) {
         let isKnown = state.withLock { $0.event.isKnown }
         let isOmitted = !isKnown || decision.omitted.contains(.received)

@@ -27,7 +27,7 @@ struct ConversionReview {
         isList = originals.count > 1
     }
 
-    /// These errors have no reason, as in upstream.
+    /// These errors have no reason, as in Kubernetes.
     static func refusal(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
 
     /// `conversion webhook for G/V, Kind=K ...`

@@ -1,4 +1,4 @@
-// Converts definitions of the schema table, with all definitions that they refer to, into OpenAPI v3 schemas. Pure.
+// Converts definitions of the schema table, with all definitions that they refer to, into OpenAPI v3 schemas. No I/O.
 import API
 
 struct OpenAPISchemas {

@@ -1,5 +1,5 @@
 // The OpenAPI v2 document: one for all groups, made from the v3 trees. Clients without v3 validate and merge by it;
-// newer ones request it only for a kind that no v3 document has. Pure.
+// newer ones request it only for a kind that no v3 document has. No I/O.
 import API
 
 enum OpenAPIv2 {

@@ -1,6 +1,6 @@
 // An OpenAPI v2 document as the protobuf message that Go clients read (`openapi.v2.Document` of the public gnostic
 // definitions): the tree's members by their field numbers, extensions as YAML text. Members without a number are left
-// out. Pure.
+// out. No I/O.
 import API
 
 enum OpenAPIv2Protobuf {

@@ -1,5 +1,5 @@
 // The part of an aggregated server's OpenAPI v2 document that describes one version of a group: its paths and the
-// definitions that they use. This server adds it to its own document. Pure.
+// definitions that they use. This server adds it to its own document. No I/O.
 import API
 import NIOCore
 import Objects

@@ -14,7 +14,7 @@ enum WatchStart: Sendable {
     case objects(Freshness)
     case after(Revision)
 
-    /// Throws upstream's refusals for invalid numbers.
+    /// Throws Kubernetes' refusals for invalid numbers.
     static func of(_ query: ListQuery) throws(StatusError) -> WatchStart {
         guard let freshness = Freshness.parse(query.resourceVersion) else {
             throw Status.badRequest("invalid resource version: \(Freshness.badNumber(query.resourceVersion))")

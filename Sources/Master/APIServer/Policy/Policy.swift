@@ -27,12 +27,12 @@ package struct PolicyConfiguration: Sendable {
     var isAnonymousAllowed: Bool
     /// The paths that anonymous clients may ask for, when they are allowed at all; empty: every one.
     var anonymousPaths: Set<String> = []
-    /// Tokens of outside issuers.
+    /// Tokens of external issuers.
     package var outsideTokens: OpenIDTokens?
     package var frontProxy = FrontProxySettings()
     /// nil: Node and RBAC authorize.
     package var authorizers: AuthorizerChain?
-    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; upstream's default.
+    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; Kubernetes' default.
     package var notReadyTolerationSeconds: Int64 = 300
     package var unreachableTolerationSeconds: Int64 = 300
     package var podSecurity = PodSecurityConfiguration()

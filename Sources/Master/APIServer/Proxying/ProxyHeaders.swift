@@ -1,5 +1,5 @@
 // Filters the headers of a proxied request and of its answer. Credentials for this API must never reach the server
-// behind the proxy, and headers about one connection must not pass to the next (RFC 9110 §7.6.1). Pure.
+// behind the proxy, and headers about one connection must not pass to the next (RFC 9110 §7.6.1). No I/O.
 import API
 import NIOHTTP1
 import NetHTTP

@@ -1,5 +1,5 @@
 // Rewrites links in answers of proxied servers. An absolute path begins at the server's root, which for the client is
-// below the proxy's path. Links to other hosts and relative links stay unchanged. Pure.
+// below the proxy's path. Links to other hosts and relative links stay unchanged. No I/O.
 
 package struct ProxyLinks: Sendable {
     /// The proxy's path without a slash at the end.

@@ -1,4 +1,4 @@
-// The name in the path of a proxy subresource: `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`. Pure.
+// The name in the path of a proxy subresource: `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`. No I/O.
 
 /// The object, with the port and protocol of its server.
 struct ProxyName: Hashable, Sendable {

@@ -1,5 +1,5 @@
 // The subprotocols that a WebSocket request offers. Browsers cannot set headers and send their bearer token as a
-// subprotocol. The token must never reach a kubelet, nor be the chosen subprotocol of the answer. Pure.
+// subprotocol. The token must never reach a kubelet, nor be the chosen subprotocol of the answer. No I/O.
 import API
 import NIOCore
 import NetHTTP

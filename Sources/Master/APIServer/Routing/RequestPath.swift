@@ -16,10 +16,10 @@ package struct RequestPath: Sendable, Hashable {
     package var subresource: String = ""
     /// The path after the subresource, for `proxy` paths: `/a/b`; "" when nothing follows.
     package var rest: String = ""
-    /// Whether the resource stands below `namespaces/NAME/`: only namespaced resources are found there.
+    /// Whether the resource is below `namespaces/NAME/`: only namespaced resources are found there.
     package var isBelowNamespace = false
 
-    /// The path is decoded first and then divided at its slashes, as upstream does: `%2F` divides too, and no segment
+    /// The path is decoded first and then divided at its slashes, as Kubernetes does: `%2F` divides too, and no segment
     /// ever holds a slash. Nil when the text cannot be decoded or when a segment is `.` or `..`.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
         guard let decoded = percentDecoded(target.prefix { $0 != "?" && $0 != "#" }) else { return nil }

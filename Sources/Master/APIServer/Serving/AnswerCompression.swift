@@ -5,7 +5,7 @@ import NIOPosix
 import NetHTTP
 
 enum AnswerCompression {
-    /// Smaller answers go out as they are. Upstream's limit.
+    /// Smaller answers go out as they are. Kubernetes' limit.
     static let bytesMin = 128 << 10
 
     static func isWanted(_ request: HTTPRequest, _ status: Int, bytes: Int) -> Bool {

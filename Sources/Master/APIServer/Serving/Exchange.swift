@@ -49,7 +49,7 @@ struct Exchange: Sendable {
         return headers + more
     }
 
-    /// A quoted-string of RFC 9110 §5.6.4; what cannot stand in a header is left out.
+    /// A quoted-string of RFC 9110 §5.6.4; what cannot be in a header is left out.
     private static func quoted(_ text: String) -> String {
         var out = "\""
         for scalar in text.unicodeScalars where scalar.value >= 0x20 && scalar.value != 0x7f {

@@ -6,7 +6,7 @@ import NetHTTP
 import Objects
 import Synchronization
 
-/// Counts requests and times; bounds how many are under way.
+/// Counts requests and times; bounds how many are in progress.
 final class ServerMetrics: Sendable {
     let registry: MetricsRegistry
     let requests: MetricFamily
@@ -105,7 +105,7 @@ final class RequestObserver: Sendable {
     /// The client went away before it was answered.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
-    /// A stream began: it counts as under way until the returned closure is called. `status`: the code of another
+    /// A stream began: it counts as in progress until the returned closure is called. `status`: the code of another
     /// server's answer; nil: the stream is granted.
     func streams(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
         let labels = Labels(exchange).list

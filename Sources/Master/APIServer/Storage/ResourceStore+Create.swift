@@ -125,7 +125,7 @@ extension ResourceStore {
 }
 
 extension JSON {
-    /// kind, apiVersion, metadata first; metadata in upstream's order.
+    /// kind, apiVersion, metadata first; metadata in Kubernetes' order.
     func ordered(_ kind: GroupVersionKind) -> JSON {
         var members: [JSONObject.Member] = [
             .init(key: "kind", value: .string(kind.kind)), .init(key: "apiVersion", value: .string(kind.apiVersion))

@@ -99,7 +99,7 @@ package struct Authenticator: Sendable {
         }
     }
 
-    /// A token of an outside issuer is valid for this API server only, whatever audiences it contains.
+    /// A token of an external issuer is valid for this API server only, whatever audiences it contains.
     private func result(_ outcome: OpenIDIssuer.Outcome, _ accepted: [String]) -> TokenResult {
         switch outcome {
         case .user(let user, _):

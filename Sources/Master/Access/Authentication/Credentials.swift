@@ -44,7 +44,7 @@ package struct Credentials: Sendable, Hashable {
     }
 }
 
-/// A certificate of the front proxies' authority, with the headers of its request.
+/// A certificate of the front proxies' CA, with the headers of its request.
 package struct FrontProxy: Sendable, Hashable {
     package struct Header: Sendable, Hashable {
         package var name: String

@@ -1,11 +1,11 @@
 // Front proxies authenticate clients themselves and name the user in headers, as kube-apiserver does for aggregated
-// APIs. They need a client certificate of the front proxies' own authority. Without it the headers have no effect.
+// APIs. They need a client certificate of the front proxies' own CA. Without it the headers have no effect.
 import API
 import Objects
 
 /// The `--requestheader-...` flags of kube-apiserver, with the values that kubeadm gives them.
 package struct FrontProxySettings: Sendable, Equatable {
-    /// The allowed common names of certificates; empty: every certificate of the authority.
+    /// The allowed common names of certificates; empty: every certificate of the CA.
     package var allowedNames = ["front-proxy-client"]
     package var userHeaders = ["X-Remote-User"]
     package var uidHeaders = ["X-Remote-Uid"]

@@ -1,6 +1,6 @@
 // Verifies legacy service-account tokens, stored in Secrets of type `kubernetes.io/service-account-token`. They have no
 // expiry and no audience of their own. A token is valid while its Secret contains it and its account exists. Claims and
-// messages are upstream's.
+// messages match Kubernetes'.
 import API
 import Objects
 

@@ -21,7 +21,7 @@ package struct TokenIssuer: Sendable {
     package let extendsTokens: Bool
     private let verified = VerifiedTokens()
 
-    /// The lifetime that kubelets request. As in upstream, such tokens are valid for a year unless the operator wants
+    /// The lifetime that kubelets request. As in Kubernetes, such tokens are valid for a year unless the operator wants
     /// it otherwise, and their use causes a warning after this time.
     package static let kubeletSeconds: Int64 = 3607
     package static let extendedSeconds: Int64 = 365 * 24 * 3600

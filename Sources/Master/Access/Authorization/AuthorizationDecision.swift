@@ -16,7 +16,7 @@ package struct AuthorizationDecision: Sendable, Hashable {
     }
 }
 
-/// Refusals of requests, in upstream's words.
+/// Refusals of requests, worded as in Kubernetes.
 package enum Refusals {
     /// The error for a request that was not allowed. If an authorizer failed, it might have allowed the request, so the
     /// client may retry.

@@ -31,7 +31,7 @@ package struct Authorizer: Sendable {
 }
 
 extension Status {
-    /// 403 for a request that no authorizer allowed, in upstream's words.
+    /// 403 for a request that no authorizer allowed, worded as in Kubernetes.
     package static func forbidden(_ request: RequestAttributes, reason: String = "") -> StatusError {
         let (user, tail) = (request.user.name, reason.isEmpty ? "" : ": \(reason)")
         guard request.isResourceRequest else {

@@ -1,5 +1,5 @@
-// The settings of one authorization webhook: which requests it is asked about, how long its answers are kept, and what a
-// failure means. Pure.
+// The settings of one authorization webhook: which requests it is asked about, how long its answers are kept, and what
+// a failure means. No I/O.
 import API
 import CEL
 import Objects

@@ -14,7 +14,7 @@ package struct Bootstrap: Sendable {
         package var apiPort: Int64
         /// Where the addresses of services come from: one range, or one for each family.
         package var serviceRanges = ["10.96.0.0/16"]
-        /// PEM of the authorities of client certificates and of the front proxy; "": they are not published.
+        /// PEM of the CAs of client certificates and of the front proxy; "": they are not published.
         package var clientAuthority = ""
         package var frontProxyAuthority = ""
 

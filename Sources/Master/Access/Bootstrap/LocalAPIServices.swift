@@ -1,5 +1,5 @@
 // The APIServices of the groups that the masters answer themselves, as `kubectl get apiservices` shows them. The
-// leading master maintains them. A label distinguishes them from APIServices of users. Pure.
+// leading master maintains them. A label distinguishes them from APIServices of users. No I/O.
 import API
 
 package enum LocalAPIServices {
@@ -13,7 +13,7 @@ package enum LocalAPIServices {
         case delete(name: String, uid: String)
     }
 
-    /// Groups in upstream's order, best first, with their priorities.
+    /// Groups in Kubernetes' order, best first, with their priorities.
     private static let groups: [String: Int64] = [
         "": 18000, "apps": 17800, "events.k8s.io": 17750, "authentication.k8s.io": 17700,
         "authorization.k8s.io": 17600, "autoscaling": 17500, "batch": 17400, "certificates.k8s.io": 17300,
@@ -34,7 +34,7 @@ package enum LocalAPIServices {
         }
     }
 
-    /// One for each version that is served. The group of APIServices itself has none, as upstream.
+    /// One for each version that is served. The group of APIServices itself has none, as in Kubernetes.
     static func wanted(_ served: [ResourceSchema]) -> [JSON] {
         var seen: Set<String> = []
         var wanted: [JSON] = []
@@ -57,7 +57,7 @@ package enum LocalAPIServices {
         return wanted
     }
 
-    /// The changes from the present objects to the wanted ones. Objects without the label belong to users.
+    /// The changes from the current objects to the wanted ones. Objects without the label belong to users.
     package static func changes(_ served: [ResourceSchema], present: [JSON]) -> [Change] {
         let wanted = wanted(served)
         let known = Dictionary(present.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
@@ -99,8 +99,8 @@ extension Bootstrap {
         }
     }
 
-    /// Maintains `kube-system/extension-apiserver-authentication`, which contains the authorities that aggregated
-    /// servers trust.
+    /// Maintains `kube-system/extension-apiserver-authentication`, which contains the CAs that aggregated servers
+    /// trust.
     package func authentication() async throws(StatusError) {
         guard !configuration.clientAuthority.isEmpty else { return }
         let name = "extension-apiserver-authentication"

@@ -1,4 +1,4 @@
-// The admission of one planned write: the built-in plugins, then webhooks and policies, in upstream's order. Most
+// The admission of one planned write: the built-in plugins, then webhooks and policies, in Kubernetes' order. Most
 // writes match no webhook and no policy, and pass the plugins alone.
 import API
 import Objects

@@ -106,7 +106,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         pod["spec", "volumes"] = .array(volumes)
     }
 
-    /// Token, certificate authority and namespace, as upstream projects them.
+    /// Token, CA and namespace, as upstream projects them.
     private static func volume(_ name: String) -> JSON {
         [
             "name": .string(name),

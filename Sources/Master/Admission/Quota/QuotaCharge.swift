@@ -86,7 +86,7 @@ package struct QuotaCharge: Sendable {
         "cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"
     ]
 
-    /// When a quota limits processor or memory, each container of a pod must state its requests or limits of them.
+    /// When a quota limits CPU or memory, each container of a pod must state its requests or limits of them.
     private func constrain(_ names: [String], _ quota: JSON) throws(StatusError) {
         let spec = object["spec"] ?? [:]
         let isWhole = ["requests", "limits"].contains { spec["resources", $0]?.object?.isEmpty == false }

@@ -26,10 +26,10 @@ package final class QuotaLedger: Sendable {
         var stored: [UInt8]
     }
 
-    /// The writes under way in a namespace, and the stored values after them.
+    /// The writes in flight in a namespace, and the stored values after them.
     private struct Chain {
         var values: [Key: Usage] = [:]
-        /// The keys that the writes under way change beside quotas. A write that depends on one of them waits, since
+        /// The keys that the writes in flight change beside quotas. A write that depends on one of them waits, since
         /// its failure would make all writes behind it fail too.
         var keys: Set<Key> = []
         var underWay = 0
@@ -86,7 +86,7 @@ package final class QuotaLedger: Sendable {
         return changes
     }
 
-    /// Adds the new usage to a transaction and proposes it behind those under way.
+    /// Adds the new usage to a transaction and proposes it behind those in progress.
     package func propose(_ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, fence: Term?) async -> Attempt
     {
         var age = 0
@@ -167,7 +167,7 @@ package final class QuotaLedger: Sendable {
         for waiting in ready { waiting.resume() }
     }
 
-    /// Returns when the writes that are under way now have ended.
+    /// Returns when the writes that are in progress now have ended.
     package func wait(_ namespace: String) async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isFree = chains.withLock { chains -> Bool in

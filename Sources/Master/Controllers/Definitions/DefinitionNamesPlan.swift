@@ -1,12 +1,11 @@
 // Decides which names the definitions of a group get, and writes the result into their conditions. A definition keeps
 // its accepted names. Of several definitions that want a new name, the oldest gets it. A definition is served once all
-// its names are accepted. Pure.
+// its names are accepted. No I/O.
 
 import API
 
 package enum DefinitionNamesPlan {
-    /// The changes for all definitions of one group. `canTrust`: whether the authorities of a conversion webhook can be
-    /// used.
+    /// The changes for all definitions of one group. `canTrust`: whether the CAs of a conversion webhook can be used.
     package static func changes(
         _ group: [DefinitionView], now: Int64, canTrust: (_ client: JSON) -> Bool = { _ in true }
     ) -> [Change] {

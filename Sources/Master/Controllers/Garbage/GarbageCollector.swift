@@ -202,7 +202,7 @@ package final class GarbageCollector: Sendable {
         await rewrite("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
     }
 
-    /// Patches under way at once for one owner.
+    /// Patches in flight at once for one owner.
     private static let patchesMax = 16
     /// Attempts after conflicts: other controllers change an object that has just started several times a second.
     private static let attemptsMax = 8

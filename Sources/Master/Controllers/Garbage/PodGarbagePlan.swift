@@ -58,7 +58,7 @@ package struct PodGarbagePlan: Sendable {
     }
 }
 
-/// Since when the nodes that pods name have been missing. Pure.
+/// Since when the nodes that pods name have been missing. No I/O.
 package struct MissingNodes: Sendable {
     package private(set) var since: [String: Int64] = [:]
 

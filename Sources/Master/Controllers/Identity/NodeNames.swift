@@ -45,7 +45,7 @@ package struct GrantedNames: Sendable {
         }
     }
     private var grants: [String: Grant] = [:]
-    /// Names about which a decision is under way.
+    /// Names about which a decision is in progress.
     private var open: Set<String> = []
     /// Whether the grants of earlier leaders are known.
     package private(set) var isComplete = false

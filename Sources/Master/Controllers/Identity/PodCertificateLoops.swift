@@ -1,12 +1,12 @@
-// Two small loops for the certificates of pods: one publishes the authority of the API server as a ClusterTrustBundle,
-// the other deletes old PodCertificateRequests. Signers answer requests themselves; none is built in.
+// Two small loops for the certificates of pods: one publishes the CA of the API server as a ClusterTrustBundle, the
+// other deletes old PodCertificateRequests. Signers answer requests themselves; none is built in.
 
 import API
 
 enum ServingBundlePlan {
     static let signer = Caches.servingSigner
 
-    /// The name follows from the content: a new authority gets a new bundle before the old one goes.
+    /// The name follows from the content: a new CA gets a new bundle before the old one goes.
     static func name(_ ca: String) -> String {
         "kubernetes.io:kube-apiserver-serving:" + String(FNV.hash(ca.utf8), radix: 16)
     }
@@ -35,7 +35,7 @@ enum ServingBundlePlan {
 }
 
 struct PodCertificateLoops: ControllerArea {
-    /// Milliseconds after which a request is deleted, answered or not (upstream's figure).
+    /// Milliseconds after which a request is deleted, answered or not (as in Kubernetes).
     static let lifetime: Int64 = 15 * 60_000
 
     private let caches: Caches

@@ -43,7 +43,7 @@ package struct TokenLimits: Sendable, Hashable {
         return [node.map { "node \($0)" }, left].compactMap(\.self).joined(separator: ", ")
     }
 
-    /// Why a request for a node's certificate is refused. One that has used the token already may go on.
+    /// Why a request for a node's certificate is refused. One that has used the token already may continue.
     package func refusal(of request: String, for name: String) -> String? {
         if let node, node != name { return "the token is for the node \(node), and this machine's name is \(name)" }
         guard let uses, users.count >= uses, !users.contains(request) else { return nil }

@@ -25,7 +25,7 @@ package struct Remainder: Sendable, Hashable {
     var isInTheWay: Bool { count > 0 || !error.isEmpty }
 }
 
-/// The conditions of a namespace under deletion. Pure.
+/// The conditions of a namespace under deletion. No I/O.
 package enum NamespaceConditions {
     /// `unavailable`: `GROUP/VERSION` of the groups whose resources cannot be known now.
     package static func make(_ remainders: [Remainder], unavailable: [String] = [], now: Int64) -> [JSON] {
@@ -76,7 +76,7 @@ package enum NamespaceConditions {
             + "APIs: \(texts.joined(separator: ", "))"
     }
 
-    /// `pods.` or `deployments.apps`, as upstream writes resources here.
+    /// `pods.` or `deployments.apps`, as Kubernetes writes resources here.
     private static func dotted(_ resource: GroupVersionResource) -> String { "\(resource.resource).\(resource.group)" }
 }
 

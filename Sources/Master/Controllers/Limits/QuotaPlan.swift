@@ -1,5 +1,5 @@
 // Recounts a namespace's usage of a quota. The API server adds each new object to the quota's status in the transaction
-// that creates the object; this plan subtracts objects that were deleted or have finished. Pure.
+// that creates the object; this plan subtracts objects that were deleted or have finished. No I/O.
 
 import API
 

@@ -1,5 +1,5 @@
 // Computes the EndpointSlices of a Service. Endpoints stay in the slice that holds them, so that a change of one pod
-// rewrites one slice; new endpoints fill the room that is left before a new slice is made. Pure.
+// rewrites one slice; new endpoints fill the room that is left before a new slice is made. No I/O.
 
 import API
 

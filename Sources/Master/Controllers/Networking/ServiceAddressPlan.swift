@@ -1,5 +1,5 @@
 // Repairs IPAddress objects: each address of a Service has one that refers to the Service, and none is left behind.
-// Services that were written by releases without IPAddresses get theirs here. The events are upstream's. Pure.
+// Services that were written by releases without IPAddresses get theirs here. The events are upstream's. No I/O.
 
 import API
 

@@ -1,6 +1,6 @@
 // Gives each node a range of pod addresses of each family: the lowest free one, so that equal histories give equal
 // ranges. No range is given twice, because the controller plans all nodes under one queue key, and waits until its
-// cache shows the last assignment. Pure.
+// cache shows the last assignment. No I/O.
 
 import API
 

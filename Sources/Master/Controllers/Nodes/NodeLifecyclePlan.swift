@@ -10,7 +10,7 @@ package struct NodeChanges: Sendable, Hashable {
     package var changes: [Change]
 }
 
-/// The leader's memory of the nodes from round to round. Pure.
+/// The leader's memory of the nodes from round to round. No I/O.
 package struct NodeMemory: Sendable {
     package var pace = EvictionPace()
     /// Nodes that were ready when last looked at.

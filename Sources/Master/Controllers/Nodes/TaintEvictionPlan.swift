@@ -39,7 +39,7 @@ package struct TaintMemory: Sendable {
 }
 
 enum TaintEvictionPlan {
-    /// nil: the pod may stay for ever. `taints`: since when each is there.
+    /// nil: the pod may stay forever. `taints`: since when each is there.
     static func deadline(of pod: PodView, _ taints: [Taint: Int64], now: Int64) -> Int64? {
         var earliest: Int64?
         for (taint, since) in taints {

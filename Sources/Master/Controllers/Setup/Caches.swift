@@ -5,9 +5,9 @@ import API
 
 /// One cache per kind.
 package final class Caches: Sendable {
-    /// The ConfigMap in each namespace with the cluster's authority.
+    /// The ConfigMap in each namespace with the cluster's CA.
     static let rootCAName = "kube-root-ca.crt"
-    /// The signer of the bundles of the API server's own authority.
+    /// The signer of the bundles of the API server's own CA.
     static let servingSigner = "kubernetes.io/kube-apiserver-serving"
 
     package let pods: Shelf<PodView>
@@ -26,7 +26,7 @@ package final class Caches: Sendable {
     let rootCAs: Shelf<JSON>
     package let clusterRoles: Shelf<JSON>
     let signingRequests: Shelf<JSON>
-    /// The bundles of the API server's own authority.
+    /// The bundles of the API server's own CA.
     let servingBundles: Shelf<JSON>
     let podCertificates: Shelf<Aged>
     let bootstrapTokens: Shelf<BootstrapToken>

@@ -30,7 +30,7 @@ package struct ControllerOptions: Sendable {
     package var cloud: (any CloudProvider)?
     /// The type errors in the expressions of a ValidatingAdmissionPolicy; nil: its status is not written.
     package var checkTypes: (@Sendable (_ policy: JSON) -> [JSON])?
-    /// Whether the authorities of a `clientConfig` can be used.
+    /// Whether the CAs of a `clientConfig` can be used.
     package var canTrust: @Sendable (_ client: JSON) -> Bool = { _ in true }
     /// Receives the observations for the controllers' metrics.
     package var measure: @Sendable (Measure) -> Void = { _ in }

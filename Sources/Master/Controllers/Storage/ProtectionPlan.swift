@@ -1,4 +1,4 @@
-// Removes the finalizers that protect volumes, claims and classes, once these are no longer used. Pure.
+// Removes the finalizers that protect volumes, claims and classes, once these are no longer used. No I/O.
 
 import API
 

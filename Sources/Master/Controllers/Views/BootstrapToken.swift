@@ -9,7 +9,7 @@ package struct BootstrapToken: Sendable, Hashable {
 
     package init(_ secret: JSON) {
         target = Target(secret)
-        // An expiration that cannot be parsed counts as past, as upstream decides.
+        // An expiration that cannot be parsed counts as past, as Kubernetes decides.
         expiration = secret["data", "expiration"]?.string.map { Self.time($0) ?? 0 }
     }
 

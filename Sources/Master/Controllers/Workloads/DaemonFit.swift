@@ -17,7 +17,7 @@ struct DaemonFit {
         tolerations = Self.tolerations(spec).map(Toleration.init)
     }
 
-    /// Whether a pod should run on the node, and whether one that runs there may go on.
+    /// Whether a pod should run on the node, and whether one that runs there may continue.
     func judge(_ node: NodeView) -> (runs: Bool, stays: Bool) {
         guard nodeName.isEmpty || nodeName == node.name,
             nodeSelector.allSatisfy({ node.labels[$0.key] == $0.value }),

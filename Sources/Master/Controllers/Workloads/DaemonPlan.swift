@@ -35,7 +35,7 @@ package struct DaemonPlan: Sendable {
     static let generationLabel = "pod-template-generation"
     static let generationAnnotation = "deprecated.daemonset.template.generation"
     static let burstMax = 250
-    /// The age at which a failed pod is replaced, so that a node that refuses the pod is not asked again and again.
+    /// The age at which a failed pod is replaced, so that a node that refuses the pod is not asked repeatedly.
     static let failedRestMilliseconds: Int64 = 10_000
 
     let daemons: JSON

@@ -36,7 +36,7 @@ package struct AdmissionExpression: Sendable {
         }
     }
 
-    /// The result, or upstream's message about the failure. Throws when the budget is used up.
+    /// The result, or Kubernetes' message about the failure. Throws when the budget is used up.
     package func evaluate(
         _ bindings: [String: CELBinding], _ budget: inout UInt64
     ) throws(OutOfBudget) -> Result<CELValue, EvaluationError> {

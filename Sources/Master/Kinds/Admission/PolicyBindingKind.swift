@@ -1,4 +1,4 @@
-// ValidatingAdmissionPolicyBindings and MutatingAdmissionPolicyBindings: validation with upstream's messages.
+// ValidatingAdmissionPolicyBindings and MutatingAdmissionPolicyBindings: validation with Kubernetes' messages.
 import API
 import Objects
 

@@ -1,5 +1,5 @@
-// MutatingWebhookConfigurations and ValidatingWebhookConfigurations: validation with upstream's messages. An update may
-// keep what older versions allowed.
+// MutatingWebhookConfigurations and ValidatingWebhookConfigurations: validation with Kubernetes' messages. An update
+// may keep what older versions allowed.
 import API
 import Objects
 

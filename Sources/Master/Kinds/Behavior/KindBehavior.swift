@@ -15,8 +15,7 @@ package protocol KindBehavior: Sendable {
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]
-    /// Allocations and other effects that must stand in the same transaction; called after validation; throws a
-    /// refusal.
+    /// Allocations and other effects that must be in the same transaction; called after validation; throws a refusal.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError)
     func warnings(_ write: WriteRequest) -> [String]
     /// Whether PUT creates an absent object (Lease, Role, Endpoints, Event, ...).

@@ -100,7 +100,7 @@ struct PodCertificateRequestKind: StoredKind {
     }
 }
 
-/// A signer's answer: a certificate, a denial or a failure. Checked in upstream's order; the first problem ends the
+/// A signer's answer: a certificate, a denial or a failure. Checked in Kubernetes' order; the first problem ends the
 /// check.
 struct PodCertificateAnswer {
     let new: JSON

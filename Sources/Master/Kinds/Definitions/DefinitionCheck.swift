@@ -1,4 +1,4 @@
-// Validates the spec of a CustomResourceDefinition, with upstream's messages and field paths. Upstream's internal form
+// Validates the spec of a CustomResourceDefinition, with Kubernetes' messages and field paths. Upstream's internal form
 // moves members that are equal in all versions to the top of the spec, so errors in them name that path.
 import API
 import Objects
@@ -75,7 +75,7 @@ struct DefinitionCheck {
         }
     }
 
-    /// The versions as upstream's messages print them.
+    /// The versions as Kubernetes' messages print them.
     private var shownVersions: JSON {
         .array(
             versions.map { version in

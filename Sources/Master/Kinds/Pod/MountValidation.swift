@@ -12,7 +12,7 @@ struct MountValidation {
         self.devices(devices, beside: mounts, at: path["volumeDevices"], &issues)
     }
 
-    /// Upstream leaves the index out of some of these paths.
+    /// As in Kubernetes, errors omit the index from some of these paths.
     private func mounts(
         _ mounts: [JSON], beside devices: [JSON], of container: JSON, at path: FieldPath, _ issues: inout Issues
     ) {

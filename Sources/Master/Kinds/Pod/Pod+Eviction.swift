@@ -1,4 +1,4 @@
-// `pods/eviction`: the condition that an eviction sets on the pod before it is deleted. Pure.
+// `pods/eviction`: the condition that an eviction sets on the pod before it is deleted. No I/O.
 import API
 
 package enum PodEviction {

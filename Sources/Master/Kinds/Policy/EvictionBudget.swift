@@ -1,4 +1,4 @@
-// Whether a disruption budget lets a pod be evicted, and how the eviction changes the budget. Pure. The caller writes
+// Whether a disruption budget lets a pod be evicted, and how the eviction changes the budget. No I/O. The caller writes
 // the budget and the pod's deletion in one transaction, so that two evictions never use the same allowance.
 import API
 import Objects

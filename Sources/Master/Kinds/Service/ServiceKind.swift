@@ -139,7 +139,7 @@ struct ServiceKind: StoredKind {
         if service["spec", "internalTrafficPolicy"] == nil { service["spec", "internalTrafficPolicy"] = "Cluster" }
     }
 
-    /// Problems of the addresses are reported alone, as upstream does: it checks them before everything else.
+    /// Problems of the addresses are reported alone, as Kubernetes does: it checks them before everything else.
     func validateCreate(_ write: WriteRequest) -> [FieldError] {
         var addresses = Issues()
         ServiceFamilies(service: write.object, old: nil, cluster: network.families).check(&addresses)

@@ -1,5 +1,5 @@
 // The ranges that Services get their addresses from: those of every ServiceCIDR that is ready and not being deleted.
-// The ranges that the masters are configured with also count while no ServiceCIDR has them. Pure.
+// The ranges that the masters are configured with also count while no ServiceCIDR has them. No I/O.
 import API
 import KVCore
 import Objects

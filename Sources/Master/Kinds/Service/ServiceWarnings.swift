@@ -1,4 +1,4 @@
-// Warnings about members of a Service that have no effect now or in future, in upstream's words. Pure.
+// Warnings about members of a Service that have no effect now or in future, worded as in Kubernetes. No I/O.
 import API
 
 struct ServiceWarnings {

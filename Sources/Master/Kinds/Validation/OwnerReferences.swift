@@ -3,7 +3,7 @@ import API
 import Objects
 
 package enum OwnerReferences {
-    /// The object without doubled references; the warning names their uids.
+    /// The object without duplicate references; the warning names their uids.
     package static func unique(_ object: JSON, verb: String) -> (object: JSON, warnings: [String]) {
         let all = object.ownerReferences
         guard all.count > 1 else { return (object, []) }
@@ -34,7 +34,7 @@ package enum OwnerReferences {
         return parts.count <= 2 && parts.last?.isEmpty == false
     }
 
-    /// A reference in an error's text: upstream's order of members, and texts although they are empty.
+    /// A reference in an error's text: Kubernetes' order of members, and texts although they are empty.
     static func printed(_ owner: JSON) -> JSON {
         var shown: JSON = [:]
         for member in ["apiVersion", "kind", "name", "uid"] { shown[member] = .string(owner[text: member]) }

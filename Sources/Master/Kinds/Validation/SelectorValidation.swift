@@ -61,7 +61,7 @@ package enum Selectors {
         return issues.isEmpty
     }
 
-    /// A selector in an error's text: upstream's order of members, labels by name.
+    /// A selector in an error's text: Kubernetes' order of members, labels by name.
     static func printed(_ selector: JSON?) -> JSON? {
         guard let selector, selector.object != nil else { return selector }
         var shown: JSON = [:]

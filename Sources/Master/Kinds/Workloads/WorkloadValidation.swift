@@ -3,7 +3,7 @@
 import API
 
 enum WorkloadValidation {
-    /// `spec.selector` and `spec.template`; `kind` stands in upstream's text about an empty selector, `old` is the spec
+    /// `spec.selector` and `spec.template`; `kind` is in upstream's text about an empty selector, `old` is the spec
     /// that an update replaces.
     static func selectorAndTemplate(_ spec: JSON, old: JSON?, kind: String, _ issues: inout Issues) {
         let path: FieldPath = "spec.selector"

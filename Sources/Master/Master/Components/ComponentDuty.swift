@@ -61,7 +61,7 @@ final class ComponentDuty: Duty {
 
     private func round(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
         let nodes = caches.nodes.all
-        // The kubelet of an earlier program would try to run these pods.
+        // The kubelet of an earlier version would try to run these pods.
         let earlier = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
         var hosts: [ComponentHost] = []
         for master in masters where !earlier.contains(master.name) {

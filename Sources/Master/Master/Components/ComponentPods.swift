@@ -45,7 +45,7 @@ package struct ComponentPods: Sendable {
     /// `now`: in RFC 3339.
     package init(now: String) { self.now = now }
 
-    /// The names of pods that are missing or do not show the present state of their host. `pod` gives what a cache has.
+    /// The names of pods that are missing or do not show the current state of their host. `pod` gives what a cache has.
     package func outdated(_ hosts: [ComponentHost], _ pod: (_ name: String) -> PodView?) -> Set<String> {
         var names: Set<String> = []
         for host in hosts {

@@ -15,7 +15,7 @@ package struct AccessSettings: Sendable {
     package var plugins = PluginChoice()
     package var eventLimits: [EventLimit] = []
     package var frontProxy = FrontProxySettings()
-    /// PEM of the authorities of front proxies; nil: the cluster's own.
+    /// PEM of the CAs of front proxies; nil: the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
     /// Whether API Priority and Fairness is enabled.

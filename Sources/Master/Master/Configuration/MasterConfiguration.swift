@@ -55,7 +55,7 @@ package struct MasterConfiguration: Sendable {
     package var listenHost = "0.0.0.0"
     package var apiPort = 6443
     package var peerPort = 2380
-    /// The port of the store's etcd v3 interface, mutual TLS with the store's authority; 0: none.
+    /// The port of the store's etcd v3 interface, mutual TLS with the store's CA; 0: none.
     package var etcdPort = 2379
     /// The monitoring ports of kube-controller-manager and kube-scheduler; 0 disables a port.
     package var controllerManagerPort = 0

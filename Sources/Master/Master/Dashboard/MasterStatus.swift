@@ -1,5 +1,5 @@
-// A master's own view of the replicated store as JSON: the answer to `/tern/status`, and one row of the dashboard.
-// Pure.
+// A master's own view of the replicated store as JSON: the answer to `/tern/status`, and one row of the dashboard. No
+// I/O.
 import API
 import KVCore
 import KVReplica

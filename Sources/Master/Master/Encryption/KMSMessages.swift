@@ -1,5 +1,5 @@
 // The messages of Kubernetes' KMS v2 API (`k8s.io/kms/apis/v2`), and the stored form of a value whose data key a plugin
-// has encrypted (`EncryptedObject`). Pure; bounded as upstream.
+// has encrypted (`EncryptedObject`). Pure; bounded as in Kubernetes.
 import Objects
 import Protobuf
 

@@ -85,7 +85,7 @@ final class KMSPlugin: ValueSealer {
 
     // MARK: - The plugin
 
-    /// Asks the plugin for its state now and then. Returns after the first answer.
+    /// Asks the plugin for its state periodically. Returns after the first answer.
     func start() async {
         await check()
         state.withLock { state in

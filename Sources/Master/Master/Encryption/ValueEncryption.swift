@@ -113,7 +113,7 @@ final class ValueEncryption: Sendable {
 
     private var others: [String] { replica.status.members.filter { !$0.isWitness && $0.name != master }.map(\.name) }
 
-    /// The check `kms-providers`, as upstream: it is there with plugins, and where the file is read again.
+    /// The check `kms-providers`, as in Kubernetes: it is there with plugins, and where the file is read again.
     var health: (name: String, problem: String?)? {
         let plugins = state.withLock { $0.plugins }
         if plugins.isEmpty && !(isReread && isGiven) { return nil }
@@ -201,7 +201,7 @@ final class ValueEncryption: Sendable {
                     : "these masters run without \(file), or an earlier version: \(silent.joined(separator: ", "))"))
     }
 
-    /// A file with faults has no effect.
+    /// An invalid file is ignored.
     private func reread() async {
         do throws(MasterError) {
             let (text, configuration) = try Self.read(file)

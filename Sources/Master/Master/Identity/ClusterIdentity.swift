@@ -37,7 +37,7 @@ package struct ClusterIdentity: Sendable {
     }
 
     /// A master's own certificates are issued at each start and kept in memory, where nothing renews them: they last as
-    /// long as their authority.
+    /// long as their CA.
     private static let ownSeconds: Int64 = 10 * 365 * 86_400
 
     /// The API server's certificate, with every name by which clients reach it. `further`: those of all masters.

@@ -63,7 +63,7 @@ struct IdentityDirectory {
             try PrivateFile.move(KeyFile.path(waiting), to: KeyFile.path(path))
         }
         try PrivateFile.move("\(waiting)/\(ClusterIdentity.lastFile)", to: last)
-        // The other files belong to no identity: parts of interrupted writes, and authorities that were not needed.
+        // The other files belong to no identity: parts of interrupted writes, and CAs that were not needed.
         for name in Files.names(in: waiting) { try PrivateFile.remove("\(waiting)/\(name)") }
         rmdir(waiting)
     }

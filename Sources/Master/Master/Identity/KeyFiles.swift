@@ -85,7 +85,7 @@ package struct KeyFiles: Sendable, Hashable {
         return KeyFacts(signer: signer, trusted: trusted, next: next)
     }
 
-    /// False: another authority signed this one. The certificates above it are no replacement that is half done.
+    /// False: another CA signed this one. The certificates above it are no replacement that is half done.
     package func isReplaceable(_ key: ClusterKey) throws(PKIError) -> Bool {
         if key == .serviceAccounts { return true }
         return try authority(key).isSelfSigned
@@ -125,7 +125,7 @@ package struct KeyFiles: Sendable, Hashable {
 
     // MARK: - The three steps
 
-    /// Makes a new key, which is trusted from now on. `now` names the new authority.
+    /// Makes a new key, which is trusted from now on. `now` names the new CA.
     package mutating func prepare(_ key: ClusterKey, now: Int64 = wallClockSeconds()) throws(PKIError) {
         guard key != .serviceAccounts else {
             let made = try ServiceAccountKey.make()

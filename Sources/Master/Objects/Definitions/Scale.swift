@@ -1,4 +1,4 @@
-// The scale subresource: `autoscaling/v1 Scale` made from an object with `spec.replicas`. Pure.
+// The scale subresource: `autoscaling/v1 Scale` made from an object with `spec.replicas`. No I/O.
 import API
 
 package enum Scale {

@@ -1,5 +1,5 @@
 // The names of resources in an encryption configuration: `secrets`, `deployments.apps`, and `*.apps`, `*.` and `*.*`
-// for all of a group, of the core group and of all groups. Pure.
+// for all of a group, of the core group and of all groups. No I/O.
 import API
 
 enum EncryptedResources {

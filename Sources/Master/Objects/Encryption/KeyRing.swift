@@ -35,7 +35,7 @@ package final class KeyRing: ValueOpener {
             readers += providers.flatMap { $0 }
             for resource in entry.resources {
                 let prefix = Array(EncryptionConfiguration.storePrefix(resource).utf8)
-                // The first entry for a resource says how to write it, as upstream.
+                // The first entry for a resource says how to write it, as in Kubernetes.
                 if rules.contains(where: { $0.prefix == prefix }) { continue }
                 let writers = Self.writers(providers)
                 var writer = writers.first { !lacking.contains($0.fingerprint) }

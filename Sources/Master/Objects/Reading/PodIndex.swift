@@ -50,7 +50,7 @@ package final class PodIndex: Sendable {
     }
 
     private let state = Mutex(State())
-    /// It has a lock of its own: the replica's thread must not wait while a request reads pods.
+    /// It has its own lock: the replica's thread must not wait while a request reads pods.
     private let changed = Mutex(Changed())
 
     package init() {}

@@ -76,8 +76,8 @@ package enum PodNeeds {
         "clusterTrustBundle": "clustertrustbundles", "podCertificate": "podcertificates"
     ]
 
-    /// Upstream's words for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind of
-    /// volume counts as a reference.
+    /// Kubernetes' message for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind
+    /// of volume counts as a reference.
     package static func first(of pod: JSON) -> String? {
         let references = PodReferences(pod)
         if !references.account.isEmpty { return "serviceaccounts" }

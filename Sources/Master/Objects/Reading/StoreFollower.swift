@@ -56,7 +56,7 @@ package final class StoreFollower: Sendable {
         if isEnded { store.cancel(watch) }
     }
 
-    /// Ends the subscription. News that are under way may still arrive.
+    /// Ends the subscription. News that are in progress may still arrive.
     package func end() {
         let watch = state.withLock { state in
             state.isEnded = true

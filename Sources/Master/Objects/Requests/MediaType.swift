@@ -1,5 +1,5 @@
 // Content negotiation: which encoding a body has, which encoding and form (object, Table, metadata only) an answer
-// gets. Pure. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
+// gets. No I/O. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
 
 /// One media type with its parameters, as in `Accept` and `Content-Type`.
 package struct MediaType: Sendable, Hashable {

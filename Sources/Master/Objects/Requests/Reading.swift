@@ -18,8 +18,8 @@ extension JSON {
 
 // Structures in error texts.
 extension JSON {
-    /// As upstream prints a structure that has no JSON names: every field, with the names of the Go structure; `texts`
-    /// are those that are never null.
+    /// As Kubernetes prints a structure that has no JSON names: every field, with the names of the Go structure;
+    /// `texts` are those that are never null.
     package func printed(_ fields: [String], texts: Set<String> = []) -> JSON {
         .object(
             JSONObject(

@@ -60,7 +60,7 @@ extension WriteRequest {
     }
 
     /// The object's name in refusals. Where the server made the name, this is the client's prefix, so that a controller
-    /// that tries again and again records one event and not many.
+    /// that tries repeatedly records one event and not many.
     private var shownName: String {
         if hasMadeName { return object["metadata", "generateName"]?.string ?? "" }
         let name = objectName

@@ -22,7 +22,7 @@ package enum Freshness: Sendable, Hashable {
         }
     }
 
-    /// Upstream's words for a resourceVersion that is no number.
+    /// Kubernetes' message for a resourceVersion that is no number.
     package static func badNumber(_ version: String) -> String {
         "resourceVersion: Invalid value: \(Go.quote(version)): strconv.ParseUint: parsing \(Go.quote(version)): "
             + "invalid syntax"

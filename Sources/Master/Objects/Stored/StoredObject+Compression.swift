@@ -1,7 +1,7 @@
 // Stored values with compressed JSON. Definitions of custom resources are large, mostly prose, and rarely read: a
 // compressed one takes about an eighth of the space in memory, in the log and on disk. Members that are older than the
 // format cannot read it, so it is written only once the store allows it. Damaged JSON is expanded to zeros, which no
-// reader takes for an object. Pure.
+// reader takes for an object. No I/O.
 import CDeflate
 import KVCore
 

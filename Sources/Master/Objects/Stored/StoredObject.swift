@@ -58,7 +58,7 @@ package struct StoredObject: Sendable {
         self.revision = revision
     }
 
-    /// Whether the JSON of a stored value stands in it as text.
+    /// Whether the JSON of a stored value is in it as text.
     package static func isPlainText(_ value: [UInt8]) -> Bool {
         value.first == format || value.first == versionedFormat
     }

@@ -15,7 +15,7 @@ struct DeviceChoice: Sendable {
 }
 
 struct DeviceSearch {
-    /// Upstream's limit for the devices of one claim.
+    /// Kubernetes' limit for the devices of one claim.
     static let devicesMax = 32
 
     private enum Outcome {

@@ -86,7 +86,7 @@ final class SchedulingDevice: Sendable {
         failures = tree["bindingFailureConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
     }
 
-    /// The value of an attribute by its full name; the driver's own ones may stand there without their domain.
+    /// The value of an attribute by its full name; the driver's own ones may be there without their domain.
     func attribute(_ name: String) -> JSON? {
         if let value = attributes?[name] { return value }
         guard name.hasPrefix(id.driver + "/") else { return nil }

@@ -3,8 +3,7 @@
 
 import API
 
-/// How many pods that attract or repel one pod stand in each domain. A domain is a label of nodes and one of its
-/// values.
+/// How many pods that attract or repel one pod are in each domain. A domain is a label of nodes and one of its values.
 package struct AffinityCounts: Sendable {
     /// By the value of one label.
     private typealias Counts = [String: Int]
@@ -12,7 +11,7 @@ package struct AffinityCounts: Sendable {
     private let antiTerms: [PodTerm]
     /// For each affinity term: pods that match all of them.
     private var wanted: [Counts]
-    /// Pods that match all affinity terms and stand in a domain.
+    /// Pods that match all affinity terms and are in a domain.
     private var attracting = 0
     /// For each anti-affinity term: pods that match it.
     private var unwanted: [Counts]

@@ -31,7 +31,7 @@ package struct Refusal: Sendable, Hashable {
     }
 }
 
-/// Upstream's words. Thousands of nodes share them.
+/// The message, worded as in Kubernetes. Thousands of nodes share them.
 extension Refusal {
     static let unschedulable = Refusal("node(s) were unschedulable", isHopeless: true)
     static let untolerated = Refusal("node(s) had untolerated taint(s)", isHopeless: true)

@@ -82,7 +82,7 @@ extension Spread {
         return node.taints.allSatisfy { $0.effect == "PreferNoSchedule" || pod.tolerates($0) }
     }
 
-    /// Whether another pod counts. An empty selector counts none, as upstream has it.
+    /// Whether another pod counts. An empty selector counts none, as Kubernetes has it.
     func counts(_ other: SchedulingPod) -> Bool {
         !other.isBeingDeleted && selector.requirements?.isEmpty == false && selector.matches(other.labels)
     }

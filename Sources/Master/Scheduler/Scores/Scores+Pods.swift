@@ -3,7 +3,7 @@
 import API
 
 extension Scores {
-    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (upstream's
+    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (Kubernetes'
     /// default).
     func spreading() -> [Int64]? {
         let all = pod.constraints?.spread ?? []

@@ -59,7 +59,7 @@ struct Scores {
         used > room ? 0 : (room &- used) &* 100 / room
     }
 
-    /// How much the pod evens out the use of processor and memory: 75 when it changes nothing.
+    /// How much the pod evens out the use of CPU and memory: 75 when it changes nothing.
     private func balance(_ room: NodeRoom) -> Int64 {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {

@@ -136,7 +136,7 @@ extension Snapshot {
         return i
     }
 
-    /// Gives the slot of an unknown node back when nothing stands there any more.
+    /// Gives the slot of an unknown node back when nothing is there any more.
     private mutating func release(_ i: Int) {
         guard !slots[i].isKnown, slots[i].pods.isEmpty, index.removeValue(forKey: slots[i].view.name) != nil else {
             return

@@ -6,7 +6,7 @@ import NetPKI
 import Synchronization
 
 extension HTTPClient {
-    /// Opens a WebSocket on a connection of its own. A refusal throws `.refused`.
+    /// Opens a WebSocket on its own connection. A refusal throws `.refused`.
     package func webSocket(
         _ request: HTTPClientRequest, protocols: [String] = []
     ) async throws(HTTPClientError) -> WebSocketConnection {
@@ -55,7 +55,7 @@ extension HTTPClient {
         }
     }
 
-    /// Dials a connection of its own and waits for its answer within the time limit.
+    /// Dials its own connection and waits for its answer within the time limit.
     private func own<T: Sendable>(
         _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ answer: OneAnswer<T>,
         _ configure: @escaping @Sendable (any Channel) throws -> Void

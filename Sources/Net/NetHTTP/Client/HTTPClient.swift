@@ -150,7 +150,7 @@ package final class HTTPClient: Sendable {
         return headers.map { ($0.0, singleLine($0.1)) }
     }
 
-    /// Closes all connections; calls under way fail with `.shutdown` or `.closed`.
+    /// Closes all connections; calls in flight fail with `.shutdown` or `.closed`.
     package func shutdown() async {
         let (connections, steps) = state.withLock { state -> ([any ClientConnection], [HostPool.Step]) in
             state.isShutdown = true

@@ -88,7 +88,7 @@ package final class RawConnection: Sendable {
         eventLoop.execute { self.wakeWriters() }
     }
 
-    /// Stops reading; at most one read that is under way still arrives.
+    /// Stops reading; at most one read that is in progress still arrives.
     package func pauseReading() { state.withLock { $0.isPaused = true } }
 
     package func resumeReading() {

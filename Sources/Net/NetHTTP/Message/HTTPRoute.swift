@@ -24,7 +24,7 @@ package struct HTTPRoute: Sendable, Hashable {
 package struct HTTPRelay: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// The authority of the relay's certificate, and the identity that the relay demands.
+    /// The CA of the relay's certificate, and the identity that the relay demands.
     package var tls: ClientTLS
 
     package init(host: String, port: Int, tls: ClientTLS) {

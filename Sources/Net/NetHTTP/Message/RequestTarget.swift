@@ -1,5 +1,5 @@
-// Splits and decodes a request target (RFC 9112 §3.2, RFC 3986 §2.1). Pure. Wrong percent escapes are an error, as
-// in Go's server; the result may hold any bytes that are valid UTF-8. It must never trap on hostile text.
+// Splits and decodes a request target (RFC 9112 §3.2, RFC 3986 §2.1). No I/O. Wrong percent escapes are an error, as in
+// Go's server; the result may hold any bytes that are valid UTF-8. It must never trap on hostile text.
 
 /// The parts of a request target.
 package struct RequestTarget: Sendable {

@@ -378,7 +378,7 @@ extension HTTP1ServerHandler {
         releaseRead()
     }
 
-    /// Ends the connection after its last answer. The client gets time to read it; a request that goes on is dropped.
+    /// Ends the connection after its last answer. The client gets time to read it; a request that continues is dropped.
     private func endAnswered(_ context: ChannelHandlerContext) {
         ready = []
         dropIncoming(.closed("the request is answered"))

@@ -91,7 +91,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// The client has to come again on a new connection; requests under way end here.
+    /// The client has to come again on a new connection; requests in flight end here.
     func sendAway() {
         context?.eventLoop.assumeIsolated().execute { [weak self] in self?.stop() }
     }

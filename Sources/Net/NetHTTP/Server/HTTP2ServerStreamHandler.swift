@@ -207,7 +207,7 @@ final class HTTP2ServerStreamHandler: ChannelDuplexHandler {
         if !requestIsComplete { dropRest(after: lingering) }
     }
 
-    /// A client that goes on with a refused request is told to stop once it had time to read the refusal (RFC 9113
+    /// A client that continues with a refused request is told to stop once it had time to read the refusal (RFC 9113
     /// §8.1); without that its stream would stay open.
     private func dropRest(after time: TimeAmount) {
         bodyTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: time) { [weak self] in

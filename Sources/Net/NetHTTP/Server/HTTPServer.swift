@@ -104,9 +104,9 @@ package final class HTTPServer: Sendable {
         return isAdmitted
     }
 
-    /// Asks all clients to go on with new connections, which may lead to another server. Answers under way are finished.
-    /// Requests that are refused on the old connections from now on, and were not carried out, are repeated by the
-    /// clients.
+    /// Asks all clients to continue with new connections, which may lead to another server. Answers in flight are
+    /// finished. Requests that are refused on the old connections from now on, and were not carried out, are repeated
+    /// by the clients.
     package func dismissClients() {
         let connections = state.withLock { Array($0.connections.values) }
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }

@@ -39,7 +39,7 @@ final class ServerConnection {
     let isSecure: Bool
     var clientCertificate: ClientCertificate?
     var clientCertificateFailure: String?
-    /// The client was asked to go on with another connection.
+    /// The client was asked to continue with another connection.
     var isEnding = false
     /// Called when the client's certificate ended while the connection was open: the client has to come again.
     var onExpiry: () -> Void = {}

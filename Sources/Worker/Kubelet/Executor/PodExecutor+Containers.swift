@@ -303,7 +303,7 @@ extension PodExecutor {
 
     // MARK: stop
 
-    /// The least time between SIGTERM and SIGKILL, also when the pod's grace period is over (upstream's figure).
+    /// The least time between SIGTERM and SIGKILL, also when the pod's grace period is over (as in Kubernetes).
     private static let graceSecondsMin: Int64 = 2
 
     func kill(

@@ -62,7 +62,7 @@ package final class UserNamespaces: Sendable {
         }
     }
 
-    /// Takes over what an earlier kubelet gave these pods.
+    /// Takes over what a previous kubelet process gave these pods.
     package func restore(_ uids: [String]) {
         for uid in uids where Files.exists(path(uid)) {
             do {

@@ -16,7 +16,7 @@ package final class ExclusiveCPUs: Sendable {
     private let nodeName: String
     private let logger: Logger
     private let ledger: Mutex<CPULedger>
-    /// The grants that stand on disk, and by which all containers have their processors.
+    /// The grants that are on disk, and by which all containers have their CPUs.
     private let settled: Mutex<[String: CPULedger.Grants]>
     private let turns = Turns()
 
@@ -31,8 +31,8 @@ package final class ExclusiveCPUs: Sendable {
         settled = Mutex(ledger.grants)
     }
 
-    /// Takes over what an earlier kubelet gave. It may have ended before it moved all containers: the next pod's turn
-    /// does that again.
+    /// Takes over what a previous kubelet process gave. It may have ended before it moved all containers: the next
+    /// pod's turn does that again.
     package func restore() throws {
         guard Files.exists(path) else { return }
         let state = try JSON.parse(try Files.read(path, limit: Self.bytesMax))
@@ -49,8 +49,8 @@ package final class ExclusiveCPUs: Sendable {
 
     package var current: CPULedger { ledger.withLock { $0 } }
 
-    /// Gives a new pod its processors before it starts, and takes them from all others. `CPUShortage` refuses the pod;
-    /// after another error, as when the runtime does not answer, the next call goes on.
+    /// Gives a new pod its CPUs before it starts, and takes them from all others. `CPUShortage` refuses the pod; after
+    /// another error, as when the runtime does not answer, the next call continues.
     package func give(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
         try await turns.pass(path) { [self] in
             try ledger.withLock { ledger throws(CPUShortage) in try ledger.give(spec, near: nodes) }
@@ -60,7 +60,7 @@ package final class ExclusiveCPUs: Sendable {
 
     package func hasOwn(_ uid: String) -> Bool { ledger.withLock { $0.grants[uid] != nil } }
 
-    /// Frees the processors of all pods but these.
+    /// Frees the CPUs of all pods but these.
     package func keep(_ pods: Set<String>) {
         let isFreed = ledger.withLock { ledger in
             let before = ledger.grants.count
@@ -75,7 +75,7 @@ package final class ExclusiveCPUs: Sendable {
         }
     }
 
-    /// Sets the processors of a container that is about to be made.
+    /// Sets the CPUs of a container that is about to be made.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         let (own, shared) = ledger.withLock { ($0.of(uid, container), $0.shared) }
         resources.processors = (own ?? shared).text

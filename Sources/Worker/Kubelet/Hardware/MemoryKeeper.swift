@@ -76,7 +76,7 @@ package final class MemoryKeeper: Sendable {
 }
 
 extension MemoryGrant {
-    /// One block for each resource, with upstream's names.
+    /// One block for each resource, with Kubernetes' names.
     fileprivate var blocks: [JSON] {
         amounts.sorted { $0.key < $1.key }.map { resource, bytes in
             [

@@ -9,7 +9,7 @@ import PodStorage
 import Pods
 
 package final class NodeTopology: Sendable {
-    /// nil: containers share all processors.
+    /// nil: containers share all CPUs.
     package let cpus: ExclusiveCPUs?
     /// nil: containers get memory from any node.
     package let memory: MemoryKeeper?
@@ -36,7 +36,7 @@ package final class NodeTopology: Sendable {
         memory?.keep(pods)
     }
 
-    /// Sets the processors and the nodes of a container that is about to be made.
+    /// Sets the CPUs and the nodes of a container that is about to be made.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         cpus?.apply(to: &resources, uid, container)
         memory?.apply(to: &resources, uid, container)

@@ -15,7 +15,7 @@ package final class PodClaims: Sendable {
     private struct State {
         /// By uid of the claim.
         var records: [String: ClaimRecord] = [:]
-        /// Releases under way in the background.
+        /// Releases in progress in the background.
         var releases: [String: Task<Void, Never>] = [:]
         /// Why claims are not released yet, as logged, and when the next try is.
         var problems: [String: (text: String, retryAt: Nanoseconds)] = [:]
@@ -36,7 +36,8 @@ package final class PodClaims: Sendable {
         self.logger = logger
     }
 
-    /// Reads the notes of an earlier kubelet. The pods of one that cannot be read have their claim prepared again.
+    /// Reads the notes of a previous kubelet process. The pods of one that cannot be read have their claim prepared
+    /// again.
     package func restore() throws {
         for path in try ClaimRecord.notes(in: directory) {
             do {

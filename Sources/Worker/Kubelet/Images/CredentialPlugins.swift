@@ -35,7 +35,7 @@ package final class CredentialPlugins: Sendable {
     /// The credentials that plugins have for an image, registry by registry. A plugin that fails gives none: the pull
     /// shows whether they were needed.
     package func servers(for name: String) async -> [JSON] {
-        // As upstream: `nginx:1` is `docker.io/library/nginx`, so that a plugin finds the registry in every name.
+        // As in Kubernetes: `nginx:1` is `docker.io/library/nginx`, so that a plugin finds the registry in every name.
         let image = ImageName.repository(name)
         var found: [JSON] = []
         for plugin in plugins where plugin.patterns.contains(where: { RegistryKeyring.matches($0, image) }) {

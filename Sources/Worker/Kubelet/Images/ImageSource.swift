@@ -20,7 +20,7 @@ package final class ImageSource: Sendable {
 
     private static let nodeConfigurationBytesMax = 1 << 20
     private static let leavingPause: Duration = .milliseconds(50)
-    /// Errors of runtimes that have a reason of their own, and upstream's words for them.
+    /// Errors of runtimes that have a reason of their own, and Kubernetes' messages for them.
     private static let causes = [
         ("RegistryUnavailable", "the registry is unavailable"),
         ("SignatureValidationFailed", "the signature validation failed")

@@ -62,7 +62,7 @@ package struct PulledImages: Sendable {
         try Files.remove(note)
     }
 
-    /// Pulls that an earlier kubelet began and did not see the end of.
+    /// Pulls that a previous kubelet process began and did not see the end of.
     package func interrupted() throws(FileError) -> [(note: String, name: String)] {
         guard Files.isDirectory(begun) else { return [] }
         var found: [(note: String, name: String)] = []

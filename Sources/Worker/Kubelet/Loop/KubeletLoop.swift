@@ -11,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far above what pods, probes and relists can have under way together.
+    /// Far above what pods, probes and relists can have in progress together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {

@@ -1,5 +1,5 @@
 // The addresses in a node's status. The kubelet knows InternalIP and Hostname; cloud controllers and administrators add
-// others, which stay. Pure.
+// others, which stay. No I/O.
 import API
 import NodeHost
 

@@ -103,7 +103,7 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    /// Why the node is not ready, in upstream's words.
+    /// Why the node is not ready, worded as in Kubernetes.
     private func problem() async -> String? {
         do throws(RuntimeError) {
             let conditions = try await runtime.conditions()

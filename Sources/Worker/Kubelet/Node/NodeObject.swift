@@ -158,7 +158,7 @@ package enum NodeObject {
     }
 
     /// Resources in the old status that this kubelet does not know. Extended ones were written by others: pods can
-    /// request all that stands in the capacity. The rest is gone from the machine.
+    /// request all that is in the capacity. The rest is gone from the machine.
     private static func foreignAmounts(_ known: JSON, _ old: JSON) -> [(String, JSON)] {
         let names = ["capacity", "allocatable"].flatMap { old[$0]?.object?.members.map(\.key) ?? [] }
         return Set(names).subtracting(known.object?.members.map(\.key) ?? []).sorted().map { name in

@@ -5,7 +5,7 @@ import CRI
 import Pods
 
 package struct RuntimeHealth: Sendable {
-    /// Silence of the runtime after which the node is not ready, as upstream.
+    /// Silence of the runtime after which the node is not ready, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
     /// The same for the look at all pods.
     static let lookSilenceMax: Nanoseconds = .seconds(180)
@@ -18,7 +18,7 @@ package struct RuntimeHealth: Sendable {
     /// The conditions that count. Runtimes also report others, for example about deprecated settings.
     private static let required: Set<String> = ["RuntimeReady", "NetworkReady"]
 
-    /// Takes the conditions that the runtime reported, and why it can have no control groups for pods.
+    /// Takes the conditions that the runtime reported, and why it can have no cgroups for pods.
     package mutating func answered(
         _ conditions: [RuntimeCondition], groupProblem: String? = nil, now: Nanoseconds
     ) {

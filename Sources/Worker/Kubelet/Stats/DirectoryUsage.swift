@@ -14,7 +14,7 @@ package struct DirectoryUsage: Sendable, Equatable {
         try measure(try TenantDirectory(path))
     }
 
-    /// Files that vanish meanwhile are no failure: containers go on working.
+    /// Files that vanish meanwhile are no failure: containers continue working.
     package static func measure(_ directory: TenantDirectory) throws(FileError) -> DirectoryUsage {
         guard let root = directory.status else { throw FileError("stat", directory.path) }
         var usage = DirectoryUsage()

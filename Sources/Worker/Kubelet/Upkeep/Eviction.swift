@@ -152,7 +152,7 @@ extension PodUsage {
 
 /// A pod's own limits for its data on the node's disk.
 enum StorageLimits {
-    /// The limit that the pod exceeds, in upstream's words; nil when it keeps its limits.
+    /// The limit that the pod exceeds, worded as in Kubernetes; nil when it keeps its limits.
     static func excess(of pod: PodUsage) -> String? { volume(pod) ?? whole(pod) ?? container(pod) }
 
     private static func volume(_ pod: PodUsage) -> String? {

@@ -9,7 +9,7 @@ package struct AddressGroup: Sendable {
     package static let beaconMilliseconds: Int64 = 150
     /// A worker is given up after so long without a beacon.
     package static let silenceMilliseconds: Int64 = 600
-    /// A lower worker that goes on holding an address for so long does not hear this one: it keeps the address.
+    /// A lower worker that continues holding an address for so long does not hear this one: it keeps the address.
     package static let deafMilliseconds: Int64 = 1000
     /// How often a new address is announced, since a frame may be lost.
     static let announcementsMax = 5

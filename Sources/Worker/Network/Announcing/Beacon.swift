@@ -1,6 +1,6 @@
 // The frame by which a worker tells the others on its network which addresses it can serve, and which of them it
-// answers for. It is sent several times a second; a worker whose beacons stop is dead or cut off. Pure. Bytes from the
-// network that are no beacon give nil.
+// answers for. It is sent several times a second; a worker whose beacons stop is dead or cut off. No I/O. Bytes from
+// the network that are no beacon give nil.
 import API
 
 package struct Beacon: Hashable, Sendable {
@@ -11,7 +11,7 @@ package struct Beacon: Hashable, Sendable {
     /// A frame with so many passes every network that carries IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
     private static let mark: [UInt8] = Array("Tern".utf8)
-    /// The form's number, which stands behind the mark: addresses have 4 bytes in the first, 16 in the second.
+    /// The form's number, which is behind the mark: addresses have 4 bytes in the first, 16 in the second.
     private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
     /// Mark, form, preference, two addresses, a count.
     private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }

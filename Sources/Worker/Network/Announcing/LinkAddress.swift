@@ -1,4 +1,4 @@
-// An Ethernet address, and the frames that carry it. Pure.
+// An Ethernet address, and the frames that carry it. No I/O.
 
 package struct LinkAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The lower 48 bits; the first byte is the highest.

@@ -1,5 +1,5 @@
-// Neighbour discovery's two messages, solicitation and advertisement (RFC 4861 §4.3 and §4.4), as Ethernet frames.
-// Pure.
+// Neighbour discovery's two messages, solicitation and advertisement (RFC 4861 §4.3 and §4.4), as Ethernet frames. No
+// I/O.
 import API
 
 enum NeighbourDiscovery {

@@ -1,4 +1,4 @@
-// The checksum of IP headers and of what they carry (RFC 1071). Pure.
+// The checksum of IP headers and of what they carry (RFC 1071). No I/O.
 import API
 
 enum InternetChecksum {

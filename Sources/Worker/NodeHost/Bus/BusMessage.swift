@@ -1,5 +1,5 @@
-// Messages of D-Bus: calls, replies, errors and signals. Pure.
-// Lengths come from another process: every one is checked before it is used.
+// Messages of D-Bus: calls, replies, errors and signals. No I/O. Lengths come from another process: every one is
+// checked before it is used.
 
 package struct BusMessage: Sendable, Equatable {
     package enum Kind: UInt8, Sendable {

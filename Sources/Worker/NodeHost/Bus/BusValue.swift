@@ -1,5 +1,5 @@
-// Types and values in messages of D-Bus, as far as the kubelet needs them. Pure. Signatures come from another process:
-// unknown types and ones that are nested too deep are refused.
+// Types and values in messages of D-Bus, as far as the kubelet needs them. No I/O. Signatures come from another
+// process: unknown types and ones that are nested too deep are refused.
 
 package struct BusError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String

@@ -28,10 +28,10 @@ package struct KubeletConfiguration: Sendable {
     package var resolvedConf = "/run/systemd/resolve/resolv.conf"
     package var hostsFile = "/etc/hosts"
     package var cgroupMount = "/sys/fs/cgroup"
-    /// Pods' groups stand in `<cgroupRoot>/kubepods`.
+    /// Pods' groups are in `<cgroupRoot>/kubepods`.
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
-    /// The maker of containers' groups, for a runtime that does not say; nil: unknown.
+    /// The cgroup driver, for a runtime that does not say; nil: unknown.
     package var groupDriver: GroupDriver?
     /// systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
@@ -42,7 +42,7 @@ package struct KubeletConfiguration: Sendable {
     package var labels: [String: String] = [:]
     /// `key=value:Effect` split up; set when the node is created.
     package var taints: [(key: String, value: String, effect: String)] = []
-    /// Processors that no container gets for itself; nil: containers of all pods share all processors.
+    /// CPUs that no container gets for itself; nil: containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package var topology = TopologySettings()
@@ -111,7 +111,7 @@ extension KubeletConfiguration {
         makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
     }
 
-    /// The settings under upstream's names, as `/configz` shows them.
+    /// The settings with Kubernetes' names, as `/configz` shows them.
     package var shown: JSON {
         func time(_ nanoseconds: Nanoseconds) -> JSON { .string("\(nanoseconds / 1_000_000_000)s") }
         return [

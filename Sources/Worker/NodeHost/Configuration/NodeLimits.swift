@@ -8,7 +8,7 @@ package struct NodeLimits: Sendable, Equatable {
     /// For the machine's own programs, and for the worker and its runtime.
     package var systemReserved = ReservedAmounts()
     package var kubeReserved = ReservedAmounts()
-    /// Thousandths of the processors that were named one by one, in place of those amounts; nil: none were.
+    /// Thousandths of the CPUs that were named one by one, in place of those amounts; nil: none were.
     package var reservedMilliCPU: Int64?
     package var containerLogBytesMax: Int64 = 10 << 20
     package var containerLogFilesMax = 5

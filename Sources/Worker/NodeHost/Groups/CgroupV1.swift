@@ -14,7 +14,7 @@ struct CgroupV1: CgroupLayout {
 
     func processes(_ group: String) -> String { "\(mount)/cpuacct\(group)" }
 
-    /// A new group of cpuset has no processors until it is told which.
+    /// A new group of cpuset has no CPUs until it is told which.
     func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
         guard directory.hasPrefix("\(mount)/cpuset/") else { return [] }
         var values: [(String, String)] = []

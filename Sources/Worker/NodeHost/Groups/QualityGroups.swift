@@ -28,7 +28,7 @@ package final class QualityGroups: Sendable {
         processesMax = max(1, machine.processesMax - reserved.processes)
     }
 
-    /// Does not wait for a change that is under way: systemd may take long.
+    /// Does not wait for a change that is in progress: systemd may take long.
     package func isShared(burstable amount: Int64, _ groups: PodGroups) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }

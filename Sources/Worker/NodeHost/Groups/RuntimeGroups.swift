@@ -40,7 +40,7 @@ package final class RuntimeGroups: Sendable {
         PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
     }
 
-    /// Asks the runtime, unless it answered lately.
+    /// Asks the runtime, unless it answered recently.
     package func look() async throws(RuntimeError) {
         guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
         let answer = try await runtime.groupDriver()

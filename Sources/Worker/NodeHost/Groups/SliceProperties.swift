@@ -14,7 +14,7 @@ package struct UnitProperty: Sendable, Equatable {
 }
 
 package enum SliceProperties {
-    /// systemd keeps a quota as whole hundredths of a processor.
+    /// systemd keeps a quota as whole hundredths of a CPU.
     private static let quotaStep: Int64 = 10_000
     private static let microseconds: Int64 = 1_000_000
 
@@ -50,7 +50,7 @@ package enum SliceProperties {
         return properties
     }
 
-    /// Microseconds of processor time in each second, rounded up, so that the containers inside get theirs; -1: any.
+    /// Microseconds of CPU time in each second, rounded up, so that the containers inside get theirs; -1: any.
     private static func quota(_ resources: ContainerResources) -> Int64 {
         guard resources.cpuQuota > 0 else { return -1 }
         let period = resources.cpuPeriod > 0 ? resources.cpuPeriod : Resources.cpuPeriodMicroseconds

@@ -46,7 +46,7 @@ package struct LogRotation: Sendable {
         }
     }
 
-    /// A log that cannot be compressed, as on a full disk, stays as it is: the rotation goes on.
+    /// A log that cannot be compressed, as on a full disk, stays as it is: the rotation continues.
     private func compressOld(_ name: String, in folder: TenantDirectory) async {
         do {
             for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.ending) {

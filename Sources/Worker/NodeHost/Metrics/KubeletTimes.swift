@@ -88,7 +88,7 @@ package final class KubeletTimes: Sendable {
         }
     }
 
-    /// Upstream's names of volume plugins.
+    /// Kubernetes' names of volume plugins.
     private static func plugin(_ kind: String) -> String {
         "kubernetes.io/" + (["emptyDir": "empty-dir", "hostPath": "host-path"][kind] ?? kind.lowercased())
     }

@@ -1,5 +1,5 @@
-// Reads from the kernel's files which processors share a core, a socket and a NUMA node. That must not fail a start:
-// without the files every processor counts as a core of its own.
+// Reads from the kernel's files which CPUs share a core, a socket and a NUMA node. That must not fail a start: without
+// the files every CPU counts as a core of its own.
 import Pods
 
 extension CPUTopology {

@@ -1,5 +1,5 @@
-// The machine's processors, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of
-// the module works on these values. Reading must never fail a start: what is unreadable stays unknown.
+// The machine's CPUs, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of the
+// module works on these values. Reading must never fail a start: what is unreadable stays unknown.
 import API
 import Glibc
 import Pods
@@ -30,7 +30,7 @@ package struct MachineFacts: Sendable, Equatable {
     package var osImage = "Linux"
     package var architecture = "amd64"
     package var hasAppArmor = false
-    /// The folder `thermal_throttle` of each processor that has one.
+    /// The folder `thermal_throttle` of each CPU that has one.
     package var throttlingPaths: [String] = []
 
     package init() {}

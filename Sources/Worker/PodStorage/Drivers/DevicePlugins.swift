@@ -83,7 +83,7 @@ package final class DevicePlugins: Sendable {
         try add(Plugin(channel: channel, options: registration.options), for: resource)
     }
 
-    /// Takes in a plugin whose socket stands below `plugins_registry`. Its name is that of its resource.
+    /// Takes in a plugin whose socket is below `plugins_registry`. Its name is that of its resource.
     func register(_ info: PluginInfo, socket: String) async throws {
         try Self.check(info.name, versions: info.versions)
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
@@ -169,7 +169,7 @@ package final class DevicePlugins: Sendable {
 
     // MARK: pods
 
-    /// Reads the devices that an earlier kubelet gave to these pods.
+    /// Reads the devices that a previous kubelet process gave to these pods.
     package func restore(_ pods: [String]) throws {
         let names = directory + "/tern-resources"
         for name in Files.exists(names) ? try Files.text(names).split(separator: "\n") : [] {

@@ -1,4 +1,4 @@
-// Announces the CSI drivers of a node to the API: the CSINode object, and an annotation and labels of the Node. Pure.
+// Announces the CSI drivers of a node to the API: the CSINode object, and an annotation and labels of the Node. No I/O.
 import API
 
 /// A driver on this node, in its own words.

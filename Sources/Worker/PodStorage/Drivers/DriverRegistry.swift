@@ -19,7 +19,7 @@ package final class DriverRegistry: Sendable {
     /// The interval for republishing drivers, in case the Node was deleted or its labels were changed.
     private static let announceEvery: Nanoseconds = .seconds(300)
     private static let pluginsMax = 256
-    /// Sockets may stand in directories of their own.
+    /// Sockets may be in directories of their own.
     private static let depthMax = 3
 
     private struct Plugin {

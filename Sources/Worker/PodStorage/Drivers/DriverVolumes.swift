@@ -59,7 +59,7 @@ package final class DriverVolumes: Sendable {
         state.withLock { $0.mounted[uid]?.sorted { $0.key < $1.key }.map(\.value) ?? [] }
     }
 
-    /// Finds what an earlier kubelet mounted. To be called before the node's status is reported.
+    /// Finds what a previous kubelet process mounted. To be called before the node's status is reported.
     package func restore() {
         func tell(_ error: any Error) {
             logger.error("a volume of an earlier kubelet is not known", metadata: ["error": "\(error)"])

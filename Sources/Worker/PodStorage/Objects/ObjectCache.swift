@@ -15,7 +15,7 @@ package struct KeyedObject: Sendable, Equatable {
 package final class ObjectCache: Sendable {
     package static let freshFor: Nanoseconds = .seconds(10)
     package static let entriesMax = 4096
-    /// The most objects with a watch; further ones are read again now and then.
+    /// The most objects with a watch; further ones are read again periodically.
     static let followedMax = 1024
 
     private typealias Follower = Informer<KeyedObject>

@@ -62,7 +62,7 @@ package struct ImageMounts: Sendable {
 package struct ImageFiles: Sendable, Equatable {
     package var type: String
     package var source: String
-    /// The directory that all layers stand in; `options` name them from there.
+    /// The directory that all layers are in; `options` name them from there.
     package var base = "/"
     package var options: String
     private static let layers = "lowerdir="

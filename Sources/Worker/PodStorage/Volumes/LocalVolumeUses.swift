@@ -24,7 +24,7 @@ struct LocalVolumeUses: Sendable {
     func begin(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(mark(volume, uid)) }
 
     /// Notes that the pod uses the volume. Returns whether it has to give the files to its group: it is the first one,
-    /// or an earlier kubelet ended before it had done so.
+    /// or a previous kubelet process ended before it had done so.
     func beginOwning(_ volume: String, by uid: String) throws(FileError) -> Bool {
         let (mark, users) = (mark(volume, uid), try users(of: volume))
         guard users.isEmpty || Files.isDirectory("\(mark)/\(Self.unfinished)") else {

@@ -138,7 +138,7 @@ package struct PodVolumes: Sendable {
         if medium == "Memory" {
             try Files.makeDirectory(path)
             if !Files.isMountPoint(path) {
-                // Sticky, as upstream: the pod's users must not remove each other's files.
+                // Sticky, as in Kubernetes: the pod's users must not remove each other's files.
                 let mode = mode | 0o1000
                 let size = Amount.units(empty["sizeLimit"]).flatMap { $0 > 0 ? $0 : nil }
                 try Files.mountTmpfs(at: path, sizeBytes: size, mode: mode, group: group)

@@ -137,7 +137,7 @@ struct FirewallProbe {
             throw WorkerError("a packet was lost, and no rule dropped it")
         }
         if last.place.table == table { return nil }
-        // The rule that drops may stand in a chain to which the base chain jumps.
+        // The rule that drops may be in a chain to which the base chain jumps.
         guard !last.place.table.hasPrefix("tern-"),
             let chain = steps.compactMap({ step in base.first { $0.place == step.place } }).last
         else { throw WorkerError("\(last.place.table) \(last.place.chain) dropped a packet") }

@@ -32,7 +32,7 @@ package struct FirewallRemedy: Hashable, Sendable {
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy
         }
         let names = chains.filter { $0.family == place.family && $0.table == place.table }.map(\.chain)
-        // firewalld has a table of its own, or chains in that of iptables.
+        // firewalld has its own table, or chains in that of iptables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
         let isOfIptables = place.family != "inet" && place.table == "filter"

@@ -164,7 +164,7 @@ package struct CertificateRotation: Sendable {
 
     // MARK: what is due
 
-    /// While the cluster's authority is replaced, the one that signs comes first.
+    /// While the cluster's CA is replaced, the one that signs comes first.
     private func isOfPresentAuthority(_ certificate: ClientCertificate) throws(PKIError) -> Bool {
         guard PrivateFile.exists(files.authority) else { return true }
         return try ClientCertificate(pem: try PrivateFile.read(files.authority)).commonName

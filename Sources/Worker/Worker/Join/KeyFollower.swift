@@ -43,7 +43,7 @@ package final class KeyFollower: Sendable {
     /// `settings`: what a master told. `dropTokens` drops the tokens that another key than the named one signed, and
     /// returns whether there were any.
     package func follow(_ settings: JSON, now: Time, dropTokens: (_ key: String) -> Bool) async {
-        // Masters of the first release do not tell their authorities.
+        // Masters of the first release do not tell their CAs.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }
         do {
             try trust(authorities)

@@ -9,7 +9,7 @@ package struct NodeFiles: Sendable {
     package init(dataDirectory: String) { folder = "\(dataDirectory)/pki" }
 
     package var authority: String { "\(folder)/ca.crt" }
-    /// Fingerprints of authorities that the cluster had before: flags and commands of that time still name them.
+    /// Fingerprints of CAs that the cluster had before: flags and commands of that time still name them.
     package var formerAuthorities: String { "\(folder)/ca.former" }
     package var certificate: String { "\(folder)/kubelet.crt" }
     package var key: String { "\(folder)/kubelet.key" }
@@ -71,7 +71,7 @@ package struct NodeFiles: Sendable {
     }
 }
 
-/// When a certificate is to be replaced. Pure.
+/// When a certificate is to be replaced. No I/O.
 package enum CertificateLife {
     /// After seven to nine tenths of its life, as upstream; `chance` (0..<1) spreads the nodes.
     package static func renewAt(notBefore: Int64, notAfter: Int64, chance: Double) -> Int64 {

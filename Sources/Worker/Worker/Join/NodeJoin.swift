@@ -11,7 +11,7 @@ import NetHTTP
 import NetPKI
 
 package struct NodeJoin: Sendable {
-    /// Where a master hands out the authority's certificate, which is no secret.
+    /// Where a master hands out the CA's certificate, which is no secret.
     static let authorityPath = "/tern/ca"
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
@@ -24,7 +24,7 @@ package struct NodeJoin: Sendable {
     package var address: String
     package var servers: [Backend]
     package var token: String
-    /// `sha256:` and the hexadecimal hash of the authority's certificate (its DER bytes).
+    /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
     package var authorityHash: String
     package var files: NodeFiles
     /// Goes on waiting when no controller approves a request.
@@ -67,7 +67,7 @@ package struct NodeJoin: Sendable {
         (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)
     }
 
-    /// The hash that pins an authority.
+    /// The hash that pins a CA.
     package static func hash(ofAuthority pem: String) throws(PKIError) -> String {
         hashPrefix + (try ClientCertificate(pem: pem).fingerprintSHA256)
     }
@@ -126,7 +126,7 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// Whether this machine's files are of the cluster with the given hash, which may be one of a former authority.
+    /// Whether this machine's files are of the cluster with the given hash, which may be one of a former CA.
     package func isOfThisCluster() throws -> Bool {
         guard Files.exists(files.authority) else { return false }
         let former = Files.exists(files.formerAuthorities) ? try Files.text(files.formerAuthorities) : ""
@@ -134,7 +134,7 @@ package struct NodeJoin: Sendable {
         return try Self.pinned(try PrivateFile.read(files.authority), authorityHash) != nil
     }
 
-    /// Advice about a token that the masters do not take. Pure.
+    /// Advice about a token that the masters do not take. No I/O.
     package static func refusedToken(_ error: StatusError) -> String {
         let why = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
         return "\(why): 'tern token create --join worker' on a master prints a new command, which is valid for 24 hours"
@@ -161,7 +161,7 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// A service that ended here would start again and post another request, for ever.
+    /// A service that ended here would start again and post another request, forever.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")
@@ -202,8 +202,8 @@ package struct NodeJoin: Sendable {
         throw WorkerError("cannot fetch the cluster's authority: \(last)")
     }
 
-    /// The certificate with this hash and the authorities above it, without which TLS does not trust it. Nothing
-    /// vouches for others beside it.
+    /// The certificate with this hash and the CAs above it, without which TLS does not trust it. Nothing vouches for
+    /// others beside it.
     package static func pinned(_ pem: String, _ hash: String) throws(PKIError) -> String? {
         guard hash.hasPrefix(hashPrefix) else { return nil }
         return try TrustBundle.chain(from: String(hash.dropFirst(hashPrefix.count)), in: pem)

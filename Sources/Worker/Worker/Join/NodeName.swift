@@ -38,8 +38,8 @@ package enum NodeName {
 }
 
 extension NodeFiles {
-    /// Removes certificates that name this node in capital letters: the API knows no such node, and refuses them for
-    /// ever. True when there were any.
+    /// Removes certificates that name this node in capital letters: the API knows no such node, and refuses them
+    /// forever. True when there were any.
     package func removeCertificates(inOtherLettersThan node: String) throws -> Bool {
         guard Files.exists(certificate) else { return false }
         let present = try ClientCertificate(pem: try PrivateFile.read(certificate)).commonName

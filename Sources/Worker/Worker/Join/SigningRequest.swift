@@ -27,7 +27,7 @@ package struct SigningRequest: Sendable {
 
     /// Returns the certificate with its key; throws when it is refused. `earlier`: the same request, posted before.
     /// `keep` is given a new one before it is posted. `isLate` is called with the request's name when no controller
-    /// signs it in time: it throws to give up, else the wait goes on, for an administrator.
+    /// signs it in time: it throws to give up, else the wait continues, for an administrator.
     package func run(
         through client: any ObjectClient, within time: Duration = .seconds(waitSecondsMax),
         earlier: PostedRequest? = nil, keep: (PostedRequest) throws -> Void = { _ in },
@@ -86,7 +86,7 @@ package struct SigningRequest: Sendable {
             usages: [purpose == .serving ? .server : .client])
     }
 
-    /// The object to be posted. Pure.
+    /// The object to be posted. No I/O.
     package static func object(_ requestPEM: String, _ purpose: Purpose) -> JSON {
         let isServing = purpose == .serving
         return [
@@ -101,7 +101,7 @@ package struct SigningRequest: Sendable {
         ]
     }
 
-    /// Why the request will never be signed; nil while it may. Pure.
+    /// Why the request will never be signed; nil while it may. No I/O.
     package static func refusal(_ request: JSON) -> String? {
         for condition in request["status", "conditions"]?.elements ?? [] {
             let type = condition["type"]?.string ?? ""

@@ -34,8 +34,8 @@ package enum NetworkSettings {
     /// the kernel asks whether another machine has them.
     private static let wantedV6 = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
 
-    /// A setting that cannot be made (a container without the right) is reported, and the worker goes on. `addresses`:
-    /// the node's own.
+    /// A setting that cannot be made (a container without the right) is reported, and the worker continues.
+    /// `addresses`: the node's own.
     package static func apply(_ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger) {
         var settings = wanted
         if families.contains(.v6) { settings += keptRoutes(addresses, logger) + wantedV6 }
@@ -45,8 +45,8 @@ package enum NetworkSettings {
     }
 
     /// A machine that begins to forward IPv6 forgets the routes that its routers announced, its way to the internet
-    /// among them, unless the interface is set to listen to routers all the same (2). The node's interface is set
-    /// before a router has announced anything, too. Pods' interfaces never are.
+    /// among them, unless the interface is set to listen to routers anyway (2). The node's interface is set before a
+    /// router has announced anything, too. Pods' interfaces never are.
     private static func keptRoutes(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
         do {
             return try LocalAddresses.devicesWithRouters(addresses).map { "net/ipv6/conf/\($0)/accept_ra" }

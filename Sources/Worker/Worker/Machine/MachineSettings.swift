@@ -18,7 +18,7 @@ package struct MachineSettings: Sendable {
         var isEnough: @Sendable (Int) -> Bool
     }
 
-    /// Connections that the kernel tracks: for each processor, and for the smallest machine.
+    /// Connections that the kernel tracks: for each CPU, and for the smallest machine.
     private static let connectionsOfProcessor = 32_768
     private static let connectionsMin = 131_072
     /// The kernel's number for the first namespace of process ids.
@@ -49,7 +49,7 @@ package struct MachineSettings: Sendable {
         ]
     }
 
-    /// Throws only by the rule `require`. A setting that cannot be made is reported, and the worker goes on.
+    /// Throws only by the rule `require`. A setting that cannot be made is reported, and the worker continues.
     package func apply(_ rule: Rule, _ logger: Logger) throws(WorkerError) {
         var missing: [String] = []
         for wish in wishes {

@@ -14,7 +14,7 @@ package enum ProcessMemory {
     /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.
     private static let trimmedHeapBytesMax = 256 << 20
 
-    /// Releases now and then, for the life of the process. The heap is trimmed when this returns `freeBytesMin` at
+    /// Releases periodically, for the life of the process. The heap is trimmed when this returns `freeBytesMin` at
     /// least.
     package static func keepSmall(freeBytesMin: Int) {
         Task.detached(priority: .background) {
@@ -37,7 +37,7 @@ package enum ProcessMemory {
     }
 }
 
-/// Reads `/proc/PID/smaps`. Pure.
+/// Reads `/proc/PID/smaps`. No I/O.
 package enum MemoryMap {
     /// Read-only mappings of files in which this process has changed no page. (Relocated tables have changed pages.)
     package static func cleanFileRanges(_ smaps: String) -> [Range<UInt>] {

@@ -118,8 +118,8 @@ package enum Subprocess {
         return found
     }
 
-    /// Starts a program in a session of its own, so that it outlives this process; output goes to the end of `log`, or
-    /// to this process's errors. The program gets copies of the descriptors `kept` as its numbers from `firstKept` on.
+    /// Starts a program in its own session, so that it outlives this process; output goes to the end of `log`, or to
+    /// this process's errors. The program gets copies of the descriptors `kept` as its numbers from `firstKept` on.
     package static func launch(
         _ arguments: [String], environment: [String: String]? = nil, log: String?, keeping kept: [Int32] = []
     ) throws(SubprocessError) -> pid_t {

@@ -1,5 +1,5 @@
 // The fields of a KubeletConfiguration (`kubelet.config.k8s.io/v1beta1` of Kubernetes 1.36): the type of each, and the
-// flag of `tern worker` that does the same. Pure.
+// flag of `tern worker` that does the same. No I/O.
 import API
 
 enum KubeletFields {

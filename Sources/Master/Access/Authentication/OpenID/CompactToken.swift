@@ -1,5 +1,5 @@
 // Parses a signed token (JWS in compact form, RFC 7515 §7.1) and the keys of an issuer (RFC 7517). Its content is not
-// trusted before the signature is verified. Pure.
+// trusted before the signature is verified. No I/O.
 import API
 import NetPKI
 import Objects

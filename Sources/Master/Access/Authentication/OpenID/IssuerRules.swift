@@ -1,5 +1,5 @@
 // The settings of an external token issuer (OpenID Connect): an entry of `jwt` in kube-apiserver's
-// AuthenticationConfiguration, or the equivalent `--oidc-...` flags. Pure.
+// AuthenticationConfiguration, or the equivalent `--oidc-...` flags. No I/O.
 import API
 import CEL
 import NetPKI

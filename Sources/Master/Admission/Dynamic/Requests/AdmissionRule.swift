@@ -1,5 +1,5 @@
 // Decides which requests a webhook or policy applies to, by operations, groups, versions, resources, scope, and the
-// labels of the object and its namespace. Pure.
+// labels of the object and its namespace. No I/O.
 import API
 import Objects
 

@@ -127,7 +127,7 @@ package struct AdmissionContext: Sendable {
         self.consultation = consultation
     }
 
-    /// The variables of expressions. As in upstream, match conditions do not see the namespace.
+    /// The variables of expressions. As in Kubernetes, match conditions do not see the namespace.
     func bindings(
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON? = nil, namespace: JSON? = nil
     ) -> [String: CELBinding] {

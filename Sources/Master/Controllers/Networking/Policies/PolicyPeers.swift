@@ -1,4 +1,4 @@
-// The pods, namespaces and Services to which NetworkPolicies refer. Finds the pods that a selector matches. Pure.
+// The pods, namespaces and Services to which NetworkPolicies refer. Finds the pods that a selector matches. No I/O.
 
 import API
 

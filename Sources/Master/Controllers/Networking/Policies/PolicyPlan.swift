@@ -1,5 +1,5 @@
 // Computes from all NetworkPolicies the connections that the pods of each node may open and accept. A pod that at least
-// one policy selects may do what any of these policies allows, and nothing else. Pure.
+// one policy selects may do what any of these policies allows, and nothing else. No I/O.
 
 import API
 

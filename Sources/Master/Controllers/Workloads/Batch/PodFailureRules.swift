@@ -1,4 +1,4 @@
-// Applies a job's `podFailurePolicy` to a failed pod. The first rule that matches decides. Pure.
+// Applies a job's `podFailurePolicy` to a failed pod. The first rule that matches decides. No I/O.
 
 import API
 
@@ -24,7 +24,7 @@ struct PodFailureRules: Sendable {
         return Verdict()
     }
 
-    /// A text that names the match, in upstream's words.
+    /// A text that names the match, worded as in Kubernetes.
     private func match(_ rule: JSON, _ pod: PodView, _ action: String) -> String? {
         guard let facts = pod.job else { return nil }
         if let wanted = rule["onExitCodes"], !wanted.isNull {

@@ -53,7 +53,7 @@ struct StatefulLoops: ControllerArea {
         return rest.isEmpty ? performed : performed.merged(with: await leader.perform(rest))
     }
 
-    /// Events about a refused pod or claim. The status is written all the same, since it counts existing pods.
+    /// Events about a refused pod or claim. The status is written anyway, since it counts existing pods.
     private static func events(about failure: Performed.Failure, _ set: JSON) -> [Change] {
         let text = failure.error.message
         switch failure.change {
