@@ -33,9 +33,9 @@ extension RaftCore {
         }
     }
 
-    /// This peer holds entries that the candidate lacks, so the candidate cannot win. A peer without a state, which
-    /// otherwise lets the others campaign first, campaigns with the next tick, brings them up to date and hands
-    /// leadership over.
+    /// This peer has entries that the candidate lacks, so the candidate cannot win. A peer whose state is not loaded
+    /// normally lets others campaign first. Now it campaigns at the next tick, brings them up to date and transfers
+    /// leadership.
     private mutating func leadInstead() {
         guard isApplyingSuspended, leader == nil else { return }
         campaignsSkipped = Self.campaignsSkippedMax

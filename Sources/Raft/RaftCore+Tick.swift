@@ -8,8 +8,9 @@ extension RaftCore {
         if isLeader { tickLeader() } else { tickFollower() }
     }
 
-    /// For a shell that reports ticks late, because its machine is overloaded: a follower waits longer before it
-    /// campaigns, and a leader before it stops for want of a quorum. A vote for another peer does not wait.
+    /// Extends the timeouts of a peer whose machine is overloaded and delivers ticks late. A follower waits longer
+    /// before it campaigns, and a leader before it steps down for lack of a quorum. Voting for another peer is not
+    /// delayed.
     package mutating func wait(longerBy ticks: Int) { patience = min(max(0, ticks), settings.patienceTicksMax) }
 
     private mutating func tickFollower() {

@@ -30,7 +30,7 @@ package struct RaftCore: Sendable {
     package internal(set) var leaseFigures = LeaseFigures()
     var electionElapsed = 0
     var electionTimeout = 0
-    /// The ticks by which this peer waits longer before it takes others for dead.
+    /// The extra ticks that this peer waits before it considers others dead.
     var patience = 0
     /// The number of campaigns since there was last a leader.
     var fruitless = 0

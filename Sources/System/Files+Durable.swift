@@ -34,7 +34,7 @@ extension Files {
         try syncDirectory(parent(of: path))
     }
 
-    /// Makes the names in a directory durable, where the file system can: some of networks cannot.
+    /// Syncs a directory's entries, if the file system supports that; some network file systems do not.
     static func syncDirectory(_ path: String) throws(FileError) {
         let directory = open(path.isEmpty ? "." : path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directory >= 0 else { throw FileError("open", path) }

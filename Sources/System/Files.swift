@@ -235,7 +235,7 @@ package enum Files {
         guard mount(source, path, nil, UInt(MS_BIND), nil) == 0 else { throw FileError("bind mount", path) }
     }
 
-    /// Unmounts what is mounted at a path; a path that is no mount is fine.
+    /// Unmounts a path. A path that is not a mount point is ignored.
     package static func unmount(_ path: String) throws(FileError) {
         guard umount2(path, Int32(MNT_DETACH) | Int32(UMOUNT_NOFOLLOW)) == 0 || errno == EINVAL || errno == ENOENT
         else {

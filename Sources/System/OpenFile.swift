@@ -20,7 +20,7 @@ package final class OpenFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// A path that leads to this very file.
+    /// A path that always refers to this open file.
     package var pinnedPath: String { "/proc/self/fd/\(descriptor)" }
 
     package var status: FileStatus? { FileStatus(file: descriptor) }

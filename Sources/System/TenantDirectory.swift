@@ -66,7 +66,7 @@ package final class TenantDirectory: Sendable {
         static let noLinks: UInt64 = 0x04
     }
 
-    /// Split by bytes: a letter's accent may follow a slash and belongs to the next name.
+    /// Splits by bytes, not characters: a combining accent after a slash belongs to the next name.
     private static func parts(_ path: String) -> [String] {
         path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }.filter { $0 != "." }
     }

@@ -5,7 +5,7 @@ import Glibc
 struct TreeRemoval {
     /// A directory below this depth is moved to the top of the tree, and removed there.
     private static let depthMax = 32
-    /// So often in all a directory is emptied again because new files came.
+    /// The total number of times that a directory is emptied again because new files appeared.
     private static let repeatsMax = 1000
 
     private let path: String

@@ -11,7 +11,7 @@ import Synchronization
 
 /// Settings of a `RESTClient`.
 package struct RESTClientConfiguration: Sendable {
-    /// `https://host:port` of the balancer, or of each master.
+    /// `https://host:port` of the load balancer, or of each master.
     package var servers: [String]
     package var tls: ClientTLS?
     /// A file with a bearer token; it is reread when the token is rotated.

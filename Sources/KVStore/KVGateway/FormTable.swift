@@ -17,7 +17,7 @@ package struct MessageForm: Sendable {
         package var isRepeated: Bool
         /// A `oneof` field: its presence is significant.
         var isAlternative: Bool
-        /// The name as it is before the value: `"name":`.
+        /// The encoded name that precedes the value: `"name":`.
         var label: [UInt8]
     }
     package var name: String

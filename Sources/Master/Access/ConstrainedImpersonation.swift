@@ -53,7 +53,7 @@ struct ConstrainedImpersonation {
         self.reader = reader
         var caller = caller
         if mode == .associatedNode {
-            // The right is the same on every node, so that authorizers do not see on which one the caller runs.
+            // The permission does not name the node, so authorizers do not see which node the caller is on.
             caller.extra = ["authentication.kubernetes.io/associated-node-keys": caller.extra.keys.sorted()]
         }
         self.caller = caller

@@ -33,7 +33,7 @@ package struct ServiceAccountKind: StoredKind {
 struct LeaseKind: StoredKind {
     init() {}
     var createsOnUpdate: Bool { true }
-    /// An update needs the version that it replaces: without it a client could take the lease from its holder.
+    /// An update must name the version that it replaces, or a client could take the Lease from its holder.
     var allowsUnconditionalUpdate: Bool { false }
     func judgesFinalizers(of object: JSON) -> Bool { false }
 

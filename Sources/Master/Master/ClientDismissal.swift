@@ -55,7 +55,7 @@ final class ClientDismissal: Sendable {
         while true {
             do { try await Task.sleep(for: pause) } catch { return }
             let status = replica.status
-            // The replica's status may lag behind the news.
+            // The replica's status may lag behind the notification.
             guard let since = status.leaderlessSince else { continue }
             if status.members.count > 1 {
                 logger.info("no leader: clients are sent to other masters")

@@ -28,7 +28,7 @@ package struct KeyService: Sendable {
         return certificate.commonName == sender && certificate.organizations.contains("system:masters")
     }
 
-    /// Writes the files into the identity directory. Each key must have something in common with the one in use.
+    /// Writes the files into the `pki` directory. Each new key set must share a key with the one in use.
     package func take(_ files: KeyFiles) throws {
         let facts = try files.facts()
         for key in ClusterKey.allCases {

@@ -228,7 +228,7 @@ package final class MasterNode: Sendable {
             !result.initialPeers.contains(where: { $0.id == own.member })
         {
             result.joins = true
-            // Others may have joined since the flags were written.
+            // Other masters may have joined since the flags were written.
             let recorded = try ClusterRecord(directory)?.members ?? []
             if !recorded.isEmpty { result.initialPeers = recorded }
         }

@@ -32,8 +32,8 @@ final class ServingCertificate: Sendable {
     /// Names beside this master's own.
     var names: ControlPlaneNames { shown.withLock { $0 } }
 
-    /// When this returns, the certificate has the names in this master's copy of the store, which may wait for a leader
-    /// before it answers `look`: clients that connect at once must find the name that they use.
+    /// On return, the certificate has the names from this master's local store, even if there is no leader yet. Clients
+    /// that connect at once must find the name that they use.
     func follow(_ server: APIServer) {
         let reader = server.objects.reader()
         if let known = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {

@@ -28,7 +28,7 @@ package struct MasterFacts: Sendable {
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
-    /// nil: it does not tell its time.
+    /// The metrics reveal the cause and the remedy of most failed checks.
     package var clock: ClockDifference?
 
     package init(name: String, host: String, metrics: MetricsText? = nil, unready: String? = nil) {
@@ -235,7 +235,7 @@ package enum Diagnosis {
         }
     }
 
-    /// Two machines that report as one node; `events`: those that name them.
+    /// Finds two machines that act as one node, from the events that report them.
     package static func twins(_ events: [JSON]) -> [Finding] {
         events.map { event in
             let node = event["involvedObject", "name"]?.string ?? ""
@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Pods that have failed permanently are their owners' concern.
+    /// Permanently failed pods are left to their owners.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

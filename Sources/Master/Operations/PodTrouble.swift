@@ -137,7 +137,8 @@ package struct PodTrouble: Sendable {
         }
     }
 
-    /// A registry that refuses wants credentials; otherwise the name is wrong, and is corrected in the pod's owner.
+    /// If the registry denies access, the pod needs credentials. Otherwise the image name is wrong, and must be fixed
+    /// in the pod's owner.
     private func remedy(ofPull message: String, container: String) -> String {
         let words = ["denied", "nauthorized", "authentication", "forbidden"]
         if words.contains(where: message.contains) {

@@ -77,7 +77,7 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Decisions
 
-    /// A member that reports no commit runs another program than one that knows its commit.
+    /// A member that reports no commit cannot be running this binary, if this binary knows its commit.
     private func runsTarget(_ member: MemberVersion) -> Bool {
         member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
     }

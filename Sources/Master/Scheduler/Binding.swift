@@ -54,7 +54,7 @@ struct Binding: Sendable {
         if let preemption { await preempt(preemption) }
     }
 
-    /// A pod of higher priority got the resources that were kept for this one.
+    /// Withdraws the nomination, because a pod of higher priority took the reserved resources.
     func withdrawNomination() async {
         await attempt {
             _ = try await client.patch(

@@ -59,7 +59,7 @@ package enum Decider {
             }
         }
         if feasible.isEmpty {
-            // Perhaps a node could take it: the pod is tried again, also when nothing changes.
+            // A node might still fit, so the pod is retried even without a change.
             if let late = refusals.first(where: \.refusal.isOutOfTime) {
                 return .failed("running \"DynamicResources\" filter plugin: \(late.refusal.reasons[0])")
             }

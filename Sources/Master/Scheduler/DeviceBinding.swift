@@ -20,7 +20,8 @@ extension Binding {
                 learn(DeviceClaim(object))
                 if DeviceReadiness(object) != .ready { slow.append(claim) }
             case .refused(let problem, let isUnknown):
-                // Without an answer the write may have been done: its devices must not be given to others meanwhile.
+                // Without a response the write may have succeeded, so its devices must not be given to other pods
+                // meanwhile.
                 if isUnknown { await settle(claim, learn) }
                 await unreserve(claims, learn)
                 return fail(problem)

@@ -42,7 +42,7 @@ package struct PreemptionSearch: Sendable {
         self.cycle = cycle
         self.refusals = refusals
         hasVictims = snapshot.hasPods(below: cycle.pod.priority)
-        // Holding the nodes makes the next change of the snapshot copy them.
+        // Holding the nodes would force a copy at the snapshot's next change.
         slots = hasVictims ? snapshot.slots : []
         nominated = snapshot.node(cycle.pod.nominatedNodeName)
     }
@@ -120,8 +120,8 @@ package struct PreemptionSearch: Sendable {
         return victims.isEmpty ? nil : victims
     }
 
-    /// Highest priority of a victim, then their sum, then how many, then how long the most important have run: the
-    /// least is best.
+    /// The cost of a preemption, lowest first: the victims' highest priority, then the sum of their priorities, then
+    /// their number, then how long the most important ones have run.
     private static func cost(_ victims: [SchedulingPod]) -> [Int64] {
         let highest = victims.map(\.priority).max() ?? 0
         let sum = victims.reduce(Int64(0)) { $0 &+ $1.priority &+ (1 << 31) }

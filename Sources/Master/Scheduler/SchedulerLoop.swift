@@ -206,7 +206,7 @@ package final class SchedulerLoop: Sendable {
         if let claim = attempt.movable { await binding.unreserve([claim], { learn($0, term) }, takesDevices: true) }
     }
 
-    /// Looks for victims without the scheduler's lock. No decision when the pod has a turn again instead.
+    /// Searches for victims without holding the scheduler's lock. Returns no decision if the pod was requeued instead.
     private func search(for pod: SchedulingPod, _ term: Int) -> (Decision?, displaced: [SchedulingPod]) {
         let search = state.withLock { state in state.term == term ? state.core.search(for: pod) : nil }
         let decision = search?.run()

@@ -71,7 +71,7 @@ package struct SchedulingQueue: Sendable {
         refusedKeys.remove(key)
     }
 
-    /// The pod whose turn it is; it stays known until `remove`, `refused` or `failed` is told.
+    /// The next pod to schedule. It stays in the queue until `remove`, `refused` or `failed` is called.
     package mutating func next(now: Int64) -> String? {
         wake(now)
         while let turn = turns.popFirst(Turn.before) {

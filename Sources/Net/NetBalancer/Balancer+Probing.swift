@@ -84,7 +84,7 @@ extension Balancer {
             let due = NIODeadline.now() + pause
             state.round = .waiting(listenGroup.next().scheduleTask(deadline: due) { [self] in startRound(due: due) })
             let cutOff = state.table.cutOff
-            // Without a leader anywhere all say it: the members are electing one, or most of them are lost.
+            // All masters report this when there is no leader: an election is running, or the majority is lost.
             return (failed, answers.values.contains(.healthy) ? cutOff.filter { !before.contains($0) } : [])
         }
         note(cutOff: cutOff)

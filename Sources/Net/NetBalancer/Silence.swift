@@ -27,7 +27,7 @@ package final class Silence: Sendable {
         return value == 0 ? nil : .uptimeNanoseconds(value)
     }
 
-    /// The backend was alive at `moment`: it owes no answer to earlier bytes, or is only slow.
+    /// The backend was alive at `moment`, so earlier bytes either needed no response or it is only slow.
     package func forgive(before moment: NIODeadline) {
         let value = since.load(ordering: .relaxed)
         guard value != 0, value < moment.uptimeNanoseconds else { return }

@@ -64,7 +64,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         if !isTaking { onAnswer() }
     }
 
-    /// The service is done with the call at once: its owner may never take the end.
+    /// Ends the call for the service at once, because the owner may never read the end.
     func abort() {
         guard let call, !call.isClosed else { return }
         waiting = [.finish(GRPCStatus(.resourceExhausted, "the answer is not read"), [])]

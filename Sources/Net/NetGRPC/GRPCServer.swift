@@ -37,7 +37,7 @@ package struct GRPCServerConfiguration: Sendable {
     package var controlFramesMax = 1_000_000
     /// Time for the TLS handshake, and on plain connections for the first bytes.
     package var handshakeTimeout: TimeAmount = .seconds(10)
-    /// Seconds since 1970, for the end of clients' certificates.
+    /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
     /// Sets up the pipeline of a connection that does not speak HTTP/2; nil: it is closed.
     package var otherProtocol: OtherProtocol?

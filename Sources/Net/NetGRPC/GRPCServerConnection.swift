@@ -345,7 +345,7 @@ final class GRPCServerConnection: ChannelDuplexHandler {
         // Frames of a stream that was ended here may still arrive.
         guard id > lastStream else { return try countControl() }
         if !isStopping, let clientCertificate, clientCertificate.trustedUntil < configuration.clock() {
-            // The client comes again on a new connection, whose handshake checks its certificate.
+            // The client will reconnect, and the new handshake checks its certificate.
             writeGoAway(lastStream, .noError)
             isStopping = true
         }

@@ -70,7 +70,7 @@ extension GRPCServerStream {
             return
         }
         plain?.onWritable = []
-        // Later: they write, and the connection is in the middle of it.
+        // Deferred, because these callbacks write, and the connection is in the middle of a write.
         connection?.context?.eventLoop.execute { for callback in callbacks { callback() } }
     }
 

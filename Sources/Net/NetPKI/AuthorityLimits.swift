@@ -22,7 +22,7 @@ struct AuthorityLimits {
 
     /// `below`: the certificates from the leaf to the one that this CA signed.
     func check(_ below: [Certificate]) throws(PKIError) {
-        // CAs that renewed themselves do not count.
+        // Self-issued CA certificates do not count toward the path length.
         let between = below.dropFirst().count { $0.subject != $0.issuer }
         if let authoritiesMax, between > authoritiesMax {
             throw .untrusted("x509: too many intermediates for path length constraint")

@@ -76,7 +76,7 @@ package struct Span: Sendable {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: value >> UInt64($0)) }
     }
 
-    /// Rounded to microseconds, since a Double has no more of today's time.
+    /// Rounded to microseconds, because a Double cannot hold current timestamps more precisely.
     private static func nanoseconds(_ seconds: Double) -> UInt64 {
         UInt64((max(0, min(seconds, 1.8e10)) * 1e6).rounded()) * 1000
     }

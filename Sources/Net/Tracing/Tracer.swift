@@ -94,7 +94,8 @@ package final class Tracer: Sendable {
         return TraceContext(trace: trace, span: span, isSampled: isSampled(trace))
     }
 
-    /// Every program decides the same for one trace. The last 56 bits are random, in a uid too.
+    /// Every process makes the same sampling decision for a trace. The last 56 bits of a trace ID are random, also when
+    /// it is a uid.
     private func isSampled(_ trace: TraceID) -> Bool {
         Double(trace.low & 0x00ff_ffff_ffff_ffff) / 0x1p56 < settings.share
     }
@@ -115,7 +116,7 @@ package final class Tracer: Sendable {
 
     /// Sends what is left, once, and ends.
     package func stop() async {
-        // One batch at a time: the next one would else hold the same spans.
+        // One batch at a time, or the next one would contain the same spans.
         let last = sender.withLock { $0 }
         last?.cancel()
         await last?.value

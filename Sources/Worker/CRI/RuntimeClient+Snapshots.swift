@@ -31,7 +31,7 @@ private struct ImageDetails: ProtobufMessage {
 
 extension RuntimeClient {
     private static let service = "/containerd.services.snapshots.v1.Snapshots/"
-    /// Keeps containerd's collector from a snapshot that no container uses.
+    /// The label that keeps containerd's garbage collector from removing an unused snapshot.
     private static let keptLabel = "containerd.io/gc.root"
     private static let alreadyExists = 6
 

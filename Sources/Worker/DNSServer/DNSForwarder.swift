@@ -56,7 +56,7 @@ final class DNSForwarder: Sendable {
             let now = NIODeadline.now()
             let silent = state.servers.filter { state.silentUntil[$0].map { $0 > now } ?? false }
             let known = state.servers.filter { !silent.contains($0) } + silent
-            // A lone server is asked twice: a packet may be lost.
+            // A single server is tried twice, because a packet may be lost.
             return Array((known.count == 1 ? known + known : known).prefix(Self.attemptsMax))
         }
         guard let order else { return reply(nil) }

@@ -53,7 +53,8 @@ package final class DNSService: Sendable {
             upstreams: configuration.upstreams, loop: (forwardGroup ?? group).next(), logger: logger)
     }
 
-    /// Asks other servers from now on, and forgets what the former ones said: in another network names differ.
+    /// Switches to other upstream servers and clears the cache, because names may resolve differently in another
+    /// network.
     package func use(upstreams: [String]) {
         forwarder.use(upstreams)
         resolver.withLock { $0 }?.forget()

@@ -71,7 +71,7 @@ extension Zone {
         return addresses.isEmpty ? nil : Self.unique(addresses + records)
     }
 
-    /// Stands for an endpoint or service without ports, which a question without a port still finds.
+    /// A placeholder for an endpoint or Service without ports, which a query without a port still finds.
     private static let noPort = PortRecord(name: "", proto: "", port: 0)
 
     private func endpointRecords(_ name: String, of service: ServiceRecord) -> [DNSData]? {

@@ -145,7 +145,7 @@ package final class Kubelet: Sendable {
         await lease.keep { [agent] in agent.nodeUID }
     }
 
-    /// No pod is evicted without the kubelet: the kernel must kill it last when memory is short (upstream's score).
+    /// Sets the kubelet's OOM score, as in Kubernetes. Only the kubelet evicts pods, so the kernel must kill it last.
     private func protectFromMemoryShortage() {
         do throws(FileError) { try Files.set("/proc/self/oom_score_adj", "-999") } catch {
             logger.debug("the kernel may kill the kubelet early", metadata: ["error": "\(error)"])

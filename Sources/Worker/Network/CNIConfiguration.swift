@@ -12,9 +12,9 @@ package enum CNIConfiguration {
     package static let fileName = "10-tern.conflist"
     private static let link = "ptp"
 
-    /// A new IPv6 address is of no use for 1 to 2 s, while the kernel asks its neighbours whether they have it. A pod's
-    /// only neighbour is its node, which gave it the address. The setting must be there before the pod's interface is;
-    /// the plugin `tuning` sets it, but only after another plugin, hence `loopback`.
+    /// Disables IPv6 duplicate address detection, which would delay a new address by 1 to 2 s. A pod's only neighbour
+    /// is its node, which assigned the address. The setting must exist before the pod's interface does. The plugin
+    /// `tuning` sets it, but cannot be the first plugin, hence `loopback`.
     private static let noDuplicateDetection: [JSON] = [
         ["type": "loopback"], ["type": "tuning", "sysctl": ["net.ipv6.conf.default.accept_dad": "0"]]
     ]

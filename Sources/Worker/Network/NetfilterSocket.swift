@@ -22,7 +22,7 @@ package final class NetfilterSocket {
         guard send(descriptor, batch, batch.count, 0) == batch.count else {
             throw NetlinkError(request: "send \(batch.count) bytes of rules", errno: errno)
         }
-        // The kernel works while `send` runs: every answer is there already.
+        // The kernel processes the batch during `send`, so all replies are already queued.
         var (refusal, isCommitted): (NetlinkError?, Bool) = (nil, false)
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         while true {

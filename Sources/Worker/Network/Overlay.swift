@@ -83,7 +83,7 @@ package final class Overlay {
         try activate(index)
     }
 
-    /// The kernel has one device for each number and port. The usual number stays where it can: nodes of earlier
+    /// The kernel allows one device per VNI and port. The default VNI is kept if possible, because nodes of earlier
     /// releases know no other.
     private static func freeNumber(
         _ wish: UInt32?, _ links: Links
@@ -126,7 +126,7 @@ package final class Overlay {
         let (old, new) = (entries(change.remove), entries(change.add))
         // After an error everything is set again.
         current = nil
-        // Statements of one node must not keep the others' entries away.
+        // One node's invalid data must not block the entries of the others.
         var problems: [NetlinkError] = []
         remove(old, except: new, &problems)
         add(new, except: old, &problems)

@@ -22,7 +22,7 @@ package enum RemoteAddresses {
         defer { freeaddrinfo(list) }
         return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry in
             guard let address = entry.pointee.ai_addr else { return nil }
-            // The address is behind family, port and, with IPv6, 4 more bytes.
+            // The address follows the family, the port and, with IPv6, 4 more bytes.
             let (start, count) = entry.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
             return plain(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
         }

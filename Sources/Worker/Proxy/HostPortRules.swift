@@ -50,7 +50,7 @@ package enum HostPortScript {
         let (mark, loopback) = (ServiceRule.masqueradeMark, family.loopback.text)
         lines.append("table \(ip) \(table) {")
         for (i, rule) in rules.enumerated() {
-            // A pod that reaches itself this way must get its answers from the node, and so must a program behind
+            // Hairpin traffic must be masqueraded, so that replies return through the node. So must traffic from
             // 127.0.0.1.
             lines += [
                 "  chain port-\(i) {",

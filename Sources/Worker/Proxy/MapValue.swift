@@ -8,12 +8,12 @@ package enum MapValue: Hashable, Sendable {
     /// Each new connection goes to one of these, through a chain that Services share.
     case spread([ServiceTarget], SpreadChain.Front)
 
-    /// The shared chain that it needs.
+    /// The shared chain that this value needs.
     var chain: SpreadChain? {
         if case .spread(let targets, let front) = self { SpreadChain(front: front, count: targets.count) } else { nil }
     }
 
-    /// The elements of the kernel's maps for the key: that of its own map, then the endpoints by number.
+    /// The kernel elements for the key: first the one in its own map, then the endpoints by index.
     func elements(_ key: MapKey) -> [PlacedElement] {
         func own(_ value: SetElement.Value) -> PlacedElement {
             PlacedElement(map: key.map.rawValue, element: SetElement(key: key.bytes, value: value))
@@ -33,7 +33,7 @@ package enum MapValue: Hashable, Sendable {
     }
 }
 
-/// An element, and the set or map in which it stands.
+/// An element together with its set or map.
 struct PlacedElement: Hashable {
     var map: String
     var element: SetElement
@@ -44,7 +44,7 @@ struct ElementChanges {
     private(set) var removed: [String: [SetElement]] = [:]
     private(set) var added: [String: [SetElement]] = [:]
 
-    /// Elements of one key that are at the same place of `elements` have the same key in the kernel.
+    /// For one key, elements at the same index of `elements` have the same key in the kernel.
     mutating func add(_ key: MapKey, _ old: MapValue?, _ new: MapValue?) {
         guard old != new else { return }
         let (old, new) = (old?.elements(key) ?? [], new?.elements(key) ?? [])

@@ -89,8 +89,9 @@ package enum ServiceRule: Hashable, Sendable {
         ]
     }
 
-    /// Up to so many endpoints are chosen by rules one after the other, the first with chance 1/n, the next with
-    /// 1/(n-1), ... The kernel looks through all maps for each map without a name: 10,000 of them take it 20 s.
+    /// Up to this many endpoints are chosen by a sequence of rules, the first with probability 1/n, the next with
+    /// 1/(n-1), and so on. Anonymous maps are avoided, because the kernel scans all maps for each one: 10,000 of them
+    /// take 20 s.
     package static let rulesMax = 16
 
     private static func chance(oneOf left: Int) -> [RuleExpression] {

@@ -143,7 +143,7 @@ package struct ServiceRules: Hashable, Sendable {
         elements[MapKey(map: map, address: address, transport: transport, port: port)] = value
     }
 
-    /// The answer where no endpoint can be used: a refusal only if there is none anywhere.
+    /// The verdict when no endpoint is usable. Packets are rejected only if the Service has no endpoint on any node.
     private static func silence(_ choice: EndpointChoice) -> MapValue {
         .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
     }

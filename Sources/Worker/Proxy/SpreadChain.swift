@@ -20,8 +20,8 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
 
     package var name: String { "\(front.rawValue)-endpoints-\(count)" }
 
-    /// The second choice serves packets that are on their way while the last endpoint of several goes: the verdict and
-    /// the endpoint are found one after the other, and the first endpoint is always there.
+    /// The second lookup serves packets that are in flight while an endpoint is removed. The verdict and the endpoint
+    /// are looked up separately, and the first endpoint always exists.
     func write(_ batch: inout RuleBatch) {
         if front != .cluster { batch.addRule(name, ServiceRule.mark) }
         for choices in count > 1 ? [count, 1] : [1] {

@@ -27,7 +27,8 @@ package final class NetworkAgent: Sendable {
     private let isDamaged = Mutex(false)
     /// Why the overlay cannot be made.
     private let failure = Mutex<String?>(nil)
-    /// A node that is not Ready loses its place in Services: an address that is renewed is away for a moment only.
+    /// The grace period before a missing overlay is reported. A NotReady node is removed from Services, and a renewed
+    /// address is missing only briefly.
     private static let patienceNanoseconds: Int64 = 5_000_000_000
     private let troubleSince = Mutex<Int64?>(nil)
     private let logger: Logger
@@ -149,7 +150,7 @@ package final class NetworkAgent: Sendable {
             if state != .whole { logger.notice("another program removed the way to other nodes' pods; it is restored") }
             return state == .gone
         } catch {
-            // The way to one node must not keep changes of all others away: it may have left by now.
+            // A failure for one node must not block the changes for all others; that node may have left by now.
             logger.warning("the way to other nodes' pods is made anew: \(error)")
             return true
         }

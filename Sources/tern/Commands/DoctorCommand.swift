@@ -111,7 +111,7 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         do throws(StatusError) {
             let nodes = try await access.client.list(.nodes, namespace: nil, ListOptions()).items
-            // Only a master is sure to need the way to the kubelets.
+            // Only a master is certain to need access to the kubelets.
             let unreached = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes) : []
             found += Diagnosis.nodes(nodes, at: place).map { node in
                 node.trouble == nil ? unreached.first { $0.subject == node.subject } ?? node : node
@@ -129,7 +129,7 @@ struct DoctorCommand: AsyncParsableCommand {
         return found
     }
 
-    /// Why no master tells anything: the one that answers at all says so.
+    /// Why no master reports its state, according to one that still responds.
     private func silence(
         of servers: [String], _ access: ClusterAccess.Access, _ error: any Error
     ) async throws -> Finding {

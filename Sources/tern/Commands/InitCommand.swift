@@ -63,7 +63,7 @@ struct InitCommand: AsyncParsableCommand {
         let address = "\((settings["--advertise-address"] ?? "127.0.0.1").bracketed):\(port)"
         let move = try MasterMove(settings, identity: identity)
         if seconds > 0, let move {
-            // The cluster is told last: a command that is interrupted before does everything again.
+            // The cluster is informed last, so that a command that is interrupted earlier repeats everything.
             try machine.writeKubeconfig(server: "https://\(address)", isRenewed: true)
             try move.takeWorker(machine)
             try await move.run()

@@ -50,7 +50,8 @@ extension KVCommand {
         return configuration
     }
 
-    /// With lease reads the usual timings stay: a member that restarts must know the longest promise that it gave.
+    /// With lease reads the default timings are kept, because a restarted member must know the longest promise that it
+    /// made.
     private func setTimings(_ configuration: inout ReplicaConfiguration) throws {
         let isSet = heartbeatInterval != nil || electionTimeout != nil
         if leaseReads {

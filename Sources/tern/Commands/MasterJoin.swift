@@ -66,8 +66,8 @@ struct MasterJoin {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
-    /// Removes the master of this name from the cluster when it was another machine that answers no more. Throws when
-    /// it answers. Nothing here is changed: the identity is in its own folder meanwhile.
+    /// Removes the master with this name from the cluster, if it was another machine and no longer responds. Throws if
+    /// it does respond. Nothing changes on this machine: the identity is in a temporary directory meanwhile.
     private func takePlace(_ contents: [String: String]) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
@@ -109,7 +109,7 @@ struct MasterJoin {
     private static func answers(_ place: Backend, _ tls: ClientTLS) async throws -> Bool {
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
-        // One that starts again is away for seconds.
+        // A master that is restarting is unreachable for some seconds.
         let deadline = monotonicMilliseconds() + silenceSecondsMax * 1000
         var health = BackendHealth.failed
         while health == .failed, monotonicMilliseconds() < deadline {
@@ -227,7 +227,7 @@ struct MasterJoin {
         }
         var count = 0
         if isReady {
-            // A master that lost its store may have its former number, too, for a moment.
+            // A master that lost its store may briefly have its old member ID too.
             count = Set(try await access.members().map(\.host)).count
             try await Administrator.admit(access.client)
         }

@@ -48,7 +48,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func leave(_ work: String, _ held: Int32) {
         do { try Files.removeTree(work) } catch { complain("\(error)") }
         close(held)
-        // Only a directory that was made for nothing is empty.
+        // Only an unused directory is empty.
         rmdir(machine.dataDir)
     }
 

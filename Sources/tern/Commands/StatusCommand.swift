@@ -136,7 +136,7 @@ struct StatusCommand: AsyncParsableCommand {
         let layout = try Layout.unlessInstalled(.master)
         let report = try await MastersReport.current()
         var running: [String: Bool] = [:]
-        // Of another machine only its answer is known.
+        // For another machine, only its response is known.
         for (host, status) in report.answers { running[host.name] = status != nil }
         for host in layout?.hosts ?? [] {
             running[host.name] = layout.flatMap { HostProcess(layout: $0, host: host).pid } != nil

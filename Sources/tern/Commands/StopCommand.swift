@@ -37,7 +37,7 @@ struct StopCommand: ParsableCommand {
             throw CommandFailure("the worker still runs as process \(program): stop it first")
         }
         if let runtime = settings["--container-runtime-endpoint"] {
-            // Clients would wait for an answer as long as something holds these.
+            // Clients would keep waiting as long as a process holds these sockets.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
             return say("the containers go on in \(runtime): stop them there")
         }

@@ -23,7 +23,7 @@ enum Administrator {
                 _ = try await client.get(.clusterRoles, namespace: nil, name: "cluster-admin")
                 return
             } catch {
-                // A new cluster gets its first objects just now.
+                // A new cluster is just creating its first objects.
                 let isEarly = error.isNotFound || error.code >= 500
                 if !isEarly {
                     return complain("the group \(Administrators.group) gets no rights: \(error.message)")

@@ -9,7 +9,7 @@ enum NodeCertificate {
     /// A worker may start before the first master has written the identity.
     private static let identityWaitMilliseconds = 10_000
 
-    /// `address`: the node's, or one of each family with a comma between them.
+    /// `address` is the node's address, or one per IP family separated by a comma.
     static func ensure(name: String, address: String, dataDirectory: String, identityDirectory: String) throws {
         let folder = "\(dataDirectory)/pki"
         try Files.makeDirectory(folder, mode: 0o700)

@@ -7,7 +7,7 @@ import Worker
 
 struct InstalledMaster {
     static let storePort = 2379
-    /// As it is before a port: an IPv6 address in brackets.
+    /// In the form that precedes a port: an IPv6 address has brackets.
     var address: String
     /// Of the API.
     var port: String

@@ -109,7 +109,7 @@ struct KeyRollout {
             throw CommandFailure(
                 "\(place.name) runs an earlier version: upgrade all masters first ('tern upgrade plan')")
         }
-        // As one that does not answer at all: it may be starting.
+        // Treated like a master that does not respond: it may be starting.
         if answer.status == 429 || answer.status >= 500 {
             throw Status.failure("", "status \(answer.status)", code: answer.status)
         }
@@ -159,7 +159,7 @@ struct KeyRollout {
 
     // MARK: - Nodes
 
-    /// Why which node does not follow yet.
+    /// The nodes that have not caught up yet, each with the reason.
     func problems(_ plan: KeyPlan) async throws -> [(node: String, why: String)] {
         try await access.client.list(.nodes, namespace: nil, ListOptions()).items.compactMap { node in
             plan.problem(node).map { (node.name, $0) }

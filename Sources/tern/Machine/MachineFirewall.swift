@@ -4,7 +4,7 @@ import Operations
 import Worker
 
 enum MachineFirewall {
-    /// Prints what is wrong, and the commands against it.
+    /// Prints the problems and the commands that fix them.
     static func tell(_ settings: ServiceFlags) {
         for finding in findings(settings) {
             guard let trouble = finding.trouble else { continue }

@@ -14,7 +14,8 @@ struct PortHolder {
     private var program = "another program"
     private var service: String?
 
-    /// The first one in the way of a service with these settings; nil: its ports are free, or are its own.
+    /// The first program that blocks a service with these settings; nil if its ports are free or held by the service
+    /// itself.
     static func first(_ settings: ServiceFlags) throws -> PortHolder? {
         for (host, port) in places(settings) where try isTaken(host, port) {
             let holder = try PortHolder(port)

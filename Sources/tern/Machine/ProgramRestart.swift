@@ -21,7 +21,7 @@ enum ProgramRestart {
     /// Returns when nobody asked.
     static func runIfAsked() throws {
         guard isAsked.load(ordering: .sequentiallyConsistent) else { return }
-        // Sockets and files of this process are not the next one's.
+        // The new process must not inherit this one's sockets and files.
         for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > 2 {
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }

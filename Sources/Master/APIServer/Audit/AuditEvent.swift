@@ -42,7 +42,7 @@ struct AuditEvent: Sendable {
     var agent: String
     /// 0: not answered yet.
     var code = 0
-    /// The Status of the answer, or the part that explains the code.
+    /// The Status object of the response, or the part of it that explains the code.
     var status: JSON?
     var request: AuditBody?
     var response: AuditBody?

@@ -21,9 +21,9 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     private var entries = CircularBuffer<(entry: Entry, bytes: Int)>()
     private var bytes = 0
     private var deliveries = 0
-    /// Since when the first of the waiting entries waits.
+    /// When the oldest waiting entry was queued.
     private var waitsSince = 0.0
-    /// When the queue is asked again anyway.
+    /// The time of the next scheduled check of the queue.
     private var askedAt: Double?
     private var tokens: Double
     private var tokensAt = 0.0
@@ -65,7 +65,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
 
     package mutating func end() { isEnding = true }
 
-    /// Until when the next batch has to wait; nil: it may leave.
+    /// The time until which the next batch must wait; nil if it may be sent now.
     private mutating func pause(_ now: Double) -> Double? {
         guard delivery.mode == .batch, !isEnding else { return nil }
         let full = waitsSince + delivery.batchWaitSeconds

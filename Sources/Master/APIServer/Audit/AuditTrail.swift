@@ -95,8 +95,8 @@ final class AuditTrail: Sendable {
         if isFirst, attributes.verb == "watch" || Self.streams.contains(attributes.subresource) { write(.started) }
     }
 
-    /// The answer is complete, or the client has disconnected. Only the first call has an effect. `status`: the code of
-    /// the answer that was sent; nil: none was.
+    /// Ends the trail: the response is complete, or the client has disconnected. Only the first call has an effect.
+    /// `status` is the code that was sent, or nil if there was no response.
     func end(status: Int? = nil, then: @escaping @Sendable () -> Void = {}) {
         let isFirst = state.withLock { state -> Bool in
             guard !state.isOver else { return false }
@@ -111,7 +111,7 @@ final class AuditTrail: Sendable {
         if isFirst { write(.complete) { _ in then() } } else { then() }
     }
 
-    /// Ends the trail with the answer, whoever gives it.
+    /// Ends the trail when the response is sent, by whichever handler.
     func follow(_ response: HTTPResponseWriter) {
         response.onClose { [weak response] in self.end(status: response?.status) }
     }

@@ -38,7 +38,7 @@ struct ConvertedObjects {
 
     mutating func put(_ name: Name, _ object: StoredObject, edition: String) {
         if let before = young[name] {
-            // A slow answer about an older object must not displace a newer one.
+            // A late result for an older revision must not replace a newer one.
             if before.edition == edition && before.object.revision > object.revision { return }
             youngBytes -= before.object.bytes.count
         }

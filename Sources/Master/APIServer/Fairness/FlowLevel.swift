@@ -170,7 +170,7 @@ extension FlowLevel {
     /// The stored object is deleted: running requests finish in this level, new ones go to others.
     func retire() { state.withLock { $0.isRetired = true } }
 
-    /// Ends a measuring period.
+    /// Ends a measuring period, and returns the level's demand for seat lending.
     func lending() -> SeatLending.Level {
         let now = MonotonicTime.seconds()
         return state.withLock { state in

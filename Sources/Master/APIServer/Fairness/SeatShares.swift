@@ -97,7 +97,7 @@ package enum SeatLending {
             self.isExempt = isExempt
         }
 
-        /// The number of seats to which the level has a right while it needs them.
+        /// The seats that the level is entitled to while it needs them.
         package var due: Int {
             isExempt ? max(limits.lower, demand.highest) : max(limits.lower, min(limits.nominal, demand.highest))
         }
@@ -118,7 +118,7 @@ package enum SeatLending {
         let lowest = limited.reduce(0) { $0 + $1.limits.lower }
         let due = limited.reduce(0) { $0 + $1.due }
         if left <= due {
-            // Exempt requests have taken so many seats that no level gets all seats to which it has a right.
+            // Exempt requests hold so many seats that no level gets its full entitlement.
             let part = due > lowest ? max(0, Double(left - lowest) / Double(due - lowest)) : 0
             return Outcome(
                 seats: levels.map { level in

@@ -15,8 +15,8 @@ extension APIServer {
         dispatch(given, found)
     }
 
-    /// Another master may just have created this CRD. So before answering "not found", catches up with the leader and
-    /// resolves the path again.
+    /// Another master may just have created this CRD. So before it answers "not found", this master catches up with the
+    /// leader and resolves the path again.
     private func resolveAgain(_ given: Exchange) {
         guard given.path.group.contains(".") else { return refuseUnknown(given) }
         read(given, .linearizable) { [self] outcome in

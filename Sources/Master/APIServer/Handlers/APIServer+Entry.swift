@@ -74,7 +74,7 @@ extension APIServer {
                     audit?.follow(response)
                     return exchange.fail(refusal)
                 }
-                // Wrong credentials have an event of their own kind.
+                // Invalid credentials get a separate kind of audit event.
                 exchange.audit = nil
                 return audit.refused(refusal) { [exchange] in exchange.fail(refusal) }
             }
@@ -104,7 +104,7 @@ extension APIServer {
         return answer
     }
 
-    /// A refusal as an answer of its own, when there is no exchange yet.
+    /// Builds an error response before an `Exchange` exists.
     static func answer(_ error: StatusError, _ auditID: String) -> HTTPAnswer {
         var headers = [("content-type", "application/json"), ("audit-id", auditID)]
         headers.append(("cache-control", "no-cache, private"))
@@ -144,8 +144,8 @@ extension APIServer {
         decide(attributes, credentials, request, on: eventLoop, finish)
     }
 
-    /// Gives the verdict on the event loop: at once, or later when webhooks have to answer or the leader has to confirm
-    /// a refusal.
+    /// Delivers the verdict on the event loop: at once, or after webhooks have responded or the leader has confirmed a
+    /// denial.
     private func decide(
         _ attributes: RequestAttributes, _ credentials: Credentials, _ request: HTTPRequest,
         on eventLoop: any EventLoop,

@@ -41,7 +41,7 @@ extension APIServer {
         let found = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
         if let found, found.isEncrypted { return exchange.fail(Refusals.unreadable(found, read.view.opener)) }
         guard let found, let stored = StoredObject(found.value, revision: found.modRevision) else {
-            // An object that is missing in memory may exist already: this master may lag.
+            // An object that is missing locally may exist already, because this master may lag.
             guard let version = exchange.query("resourceVersion"), !version.isEmpty, !read.isStale else {
                 return exchange.fail(Status.notFound(resource.resource, path.name))
             }

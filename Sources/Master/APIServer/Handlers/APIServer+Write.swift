@@ -41,8 +41,8 @@ extension APIServer {
         }
     }
 
-    /// The same, but the work is cancelled when the client goes away: it may have sent the request to another master
-    /// since.
+    /// Like the above, but cancels the work when the client disconnects, because the client may have retried on another
+    /// master.
     func runWrite(_ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void) {
         let task = run(exchange, work)
         exchange.response.onClose { task.cancel() }

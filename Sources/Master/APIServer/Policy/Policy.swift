@@ -30,7 +30,7 @@ package struct PolicyConfiguration: Sendable {
     /// Tokens of external issuers.
     package var outsideTokens: OpenIDTokens?
     package var frontProxy = FrontProxySettings()
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil means Node and RBAC.
     package var authorizers: AuthorizerChain?
     /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; Kubernetes' default.
     package var notReadyTolerationSeconds: Int64 = 300

@@ -14,11 +14,11 @@ package struct KubeletAccess: Sendable {
     package var isForeign: @Sendable (_ host: String, _ port: Int) -> Bool = { _, _ in false }
     package init(tls: ClientTLS) { self.tls = tls }
 
-    /// Kubelets of these releases open tunnels for administrators only.
+    /// The kubelet versions that open tunnels only for administrators.
     private static let formerVersions: Set<String> = ["v1.33.0+tern.1", "v1.36.0+tern.1"]
 
-    /// For connections through the kubelet of `node`. Later kubelets tell which keys they use; a node that went back to
-    /// an earlier release keeps that annotation.
+    /// The TLS settings for tunnels through the kubelet of `node`. Newer kubelets report their keys in an annotation,
+    /// which stays on a node that was downgraded.
     package func tunnelTLS(_ node: JSON) -> ClientTLS {
         let version = node["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
         let isFormer = node.annotations[NodeKeys.annotation] == nil || Self.formerVersions.contains(version)

@@ -49,7 +49,7 @@ struct Exchange: Sendable {
         return headers + more
     }
 
-    /// A quoted-string of RFC 9110 §5.6.4; what cannot be in a header is left out.
+    /// Encodes a quoted-string (RFC 9110 §5.6.4), dropping characters that a header cannot contain.
     private static func quoted(_ text: String) -> String {
         var out = "\""
         for scalar in text.unicodeScalars where scalar.value >= 0x20 && scalar.value != 0x7f {
@@ -119,14 +119,14 @@ struct Exchange: Sendable {
         }
     }
 
-    /// Refuses. A Status is always in JSON or in the encoding that the client asked for, never a Table.
+    /// Responds with an error. The Status is in JSON or in the requested encoding, never a Table.
     func fail(_ error: StatusError, warnings: [String] = []) {
         var more: [(String, String)] = []
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
             more.append(("retry-after", "\(seconds)"))
         }
         var refused = self
-        // A request with several writes may have done the first ones.
+        // A request with several writes may have completed the first ones.
         refused.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
         refused.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
     }

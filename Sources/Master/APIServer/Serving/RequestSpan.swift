@@ -19,7 +19,7 @@ struct RequestSpan: Sendable {
         own = tracer.begin(after: caller)
     }
 
-    /// The trace that a write hands on to the pod that it creates: only a client's own trace.
+    /// The trace context that a write passes to the pod that it creates. Only a client's own trace is passed on.
     var handedOn: TraceContext? { caller == nil || !own.isSampled ? nil : own }
 
     func end(_ exchange: Exchange, status: Int) {

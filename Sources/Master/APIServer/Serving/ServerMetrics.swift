@@ -97,7 +97,7 @@ final class RequestObserver: Sendable {
         if bytes > 0 { metrics.responseSizes.observe(Double(bytes), labels.list) }
     }
 
-    /// The request had no seat since `start`.
+    /// Records that the request has waited for a seat since `start`.
     func waited(since start: ContinuousClock.Instant) {
         waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
@@ -145,7 +145,7 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
-        /// Upstream's metrics name writes by their methods, and so do the rules that read them.
+        /// As in Kubernetes, the metrics label writes by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
             switch attributes.verb {

@@ -31,7 +31,7 @@ struct ListScan {
     private var allPrefixCount: Int { StoreKey.prefix(resource.resource).utf8.count }
 
     private var range: KeyRange {
-        // Others with encrypted values need not be decrypted.
+        // Other objects are skipped without being decrypted.
         if isOnePlace, after.isEmpty, let name = filter.onlyName { return .only(Key(prefix + name)) }
         var range = KeyRange.prefix(Key(prefix))
         if !after.isEmpty { range.lower = Key(Array(prefix.utf8) + after + [0]) }

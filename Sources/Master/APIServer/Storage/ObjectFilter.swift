@@ -40,7 +40,7 @@ struct ObjectFilter: Sendable {
     /// False only when the object with these stored bytes cannot match.
     func mayMatch(_ value: [UInt8]) -> Bool { marks.allSatisfy { $0.mayStand(in: value) } }
 
-    /// The same for names and namespaces alone, which no conversion changes.
+    /// A copy of the filter with only names and namespaces, which no conversion changes.
     var places: ObjectFilter {
         var filter = self
         filter.labels = .everything
@@ -51,7 +51,7 @@ struct ObjectFilter: Sendable {
         return filter
     }
 
-    /// Whether labels or other content of an object decide.
+    /// Whether the filter depends on labels or other content of the object.
     var judgesContent: Bool { !labels.isEverything || needsTree || onlyNode != nil }
 
     var isEverything: Bool { labels.isEverything && fields.isEverything && name == nil }

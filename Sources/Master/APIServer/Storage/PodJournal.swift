@@ -79,7 +79,7 @@ package final class PodJournal: Sendable {
     /// The writes of one pod that went through this master, as `PodTrace` reads them.
     package func writes(of uid: String) -> [JSON] { state.withLock { $0.writes[uid] ?? [] }.map(\.tree) }
 
-    /// Requests over HTTP have a span of their own: only writes of this master's loops are recorded here.
+    /// HTTP requests have their own span, so only writes by this master's controllers are recorded here.
     private func trace(_ write: PodWrite, _ pod: JSON) {
         guard let tracer, write.request == nil, let committed = write.marks.committed,
             let cause = tracer.context(ofPod: pod.uid, annotation: pod.annotations[TraceContext.annotation])

@@ -87,7 +87,7 @@ extension ResourceStore {
             return one
         }
         if var error = await deleteAll(calls, removal) {
-            // Others of the collection may be deleted.
+            // The other objects of the collection can still be deleted.
             error.isUnexecuted = false
             throw error
         }

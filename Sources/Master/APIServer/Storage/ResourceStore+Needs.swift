@@ -6,7 +6,7 @@ import KVCore
 import Objects
 
 extension ResourceStore {
-    /// As long as upstream's admission looks for the account.
+    /// The same time that kube-apiserver's admission waits for the ServiceAccount.
     static let needsWaitedFor = Duration.seconds(2)
 
     func waitForNeeds(_ call: WriteCall, _ object: JSON) async {

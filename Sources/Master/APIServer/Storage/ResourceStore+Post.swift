@@ -15,8 +15,9 @@ extension ResourceStore {
         }
     }
 
-    /// Reviews and tokens: answered from memory, confirmed by ReadIndex when refused. A token is issued only after
-    /// ReadIndex, since it outlives the answer: a master that is cut off does not know of deleted accounts.
+    /// Answers reviews and token requests from memory, and confirms a denial with a ReadIndex. A token is issued only
+    /// after a ReadIndex, because it outlives the response, and a master that is cut off may not know that the account
+    /// was deleted.
     func postVirtual(_ call: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
         if call.subresource == "token" { try await store.barrier() }
         await policy.reviews.prepare(call.attributes, object, now: now())

@@ -60,7 +60,7 @@ package struct ResourceStore: Sendable {
         ViewReader(view: view, schema: schema, trees: trees, pods: pods, stamp: nil)
     }
 
-    /// A reader of the current state. The stamp is taken before the view, so that rules compiled from the view are
+    /// A reader of the current state. The change stamp is read before the view, so rules compiled from the view are
     /// never older than their stamp.
     package func reader() -> ViewReader {
         let stamp = roles.stamp
@@ -80,7 +80,7 @@ package struct ResourceStore: Sendable {
         return policy.kinds.behavior(call.resource.resource)
     }
 
-    /// A write by the definition that a view holds: it may be newer than the one by which the object was decoded.
+    /// Rebinds a write to the CRD in a view, which may be newer than the one that decoded the object.
     func defined(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
         guard let custom = call.resource.custom else { return (call, object) }
         let stored = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
@@ -152,8 +152,8 @@ struct WritePlan: Sendable {
 }
 
 extension ResourceStore {
-    /// Plans on local state, proposes, and repeats both while guards fail. `plan` is run again from admission each
-    /// time, also after a webhook has answered. `call`: names a custom resource that the plan reads.
+    /// Plans the write on local state and proposes it, and repeats both while guards fail. `plan` reruns from admission
+    /// each time, also after a webhook has responded. `call` names a custom resource that the plan reads.
     func commit(
         _ fence: Term?, _ consultation: Consultation, reading call: WriteCall? = nil,
         _ plan: @Sendable (KVView) throws(StatusError) -> WritePlan
@@ -217,8 +217,8 @@ extension ResourceStore {
         }
     }
 
-    /// Plans a write. A refusal is final only when the state after ReadIndex leads to it too. Adds the time that
-    /// webhooks took to `asked`.
+    /// Plans a write. An error is final only if it recurs after a ReadIndex. Adds the time spent in webhooks to
+    /// `asked`.
     private func decide(
         _ given: KVView, _ consultation: Consultation, _ call: WriteCall?, _ asked: inout Duration,
         _ plan: (KVView) throws(StatusError) -> WritePlan
@@ -257,7 +257,7 @@ extension WriteOutcome {
         return outcome
     }
 
-    /// Keeps the place of resourceVersion in metadata for `stamped`.
+    /// Reserves the position of resourceVersion in the metadata, for `stamped`.
     static func of(_ object: JSON, _ kind: GroupVersionKind, _ warnings: [String]) -> WriteOutcome {
         var object = object
         object["metadata", "resourceVersion"] = ""

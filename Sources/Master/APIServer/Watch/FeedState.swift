@@ -22,7 +22,7 @@ final class Watcher {
     /// Every event up to this revision was sent or did not match.
     var seen: Revision
     var nextBookmark: NIODeadline
-    /// The watcher's own subscription to the store, when it began before what the hub remembers.
+    /// The watcher's own subscription to the store, if it started before the hub's oldest event.
     var ownFeed: WatchID?
     /// Converts the objects of events first, when the watched version needs that.
     var conversion: WatchConversion?
@@ -36,7 +36,7 @@ final class Watcher {
         nextBookmark = now
     }
 
-    /// False when the sink takes no more.
+    /// Passes an event to the sink. Returns false if the sink is closed or full.
     func take(_ event: FeedEvent) -> Bool {
         guard event.revision > seen else { return true }
         let object = event.current ?? event.previous

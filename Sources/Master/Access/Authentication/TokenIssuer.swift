@@ -74,7 +74,8 @@ package struct TokenIssuer: Sendable {
     /// Whether this token was already verified.
     func knows(_ token: String) -> Bool { verified.claims(token) != nil }
 
-    /// The warning for a token that its kubelet should have replaced: the client does not read the file again.
+    /// The warning for a token that the kubelet has already replaced, which means that the client does not reread the
+    /// token file.
     private static func staleness(_ claims: JSON, now: Double) -> [String: String] {
         guard let limit = claims["kubernetes.io", "warnafter"]?.double, now > limit else { return [:] }
         let subject = claims["sub"]?.string ?? ""

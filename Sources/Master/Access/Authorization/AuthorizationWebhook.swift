@@ -131,7 +131,7 @@ extension AuthorizationWebhook {
         request.responseBytesMax = Self.answerBytesMax
         let answer: HTTPClientResponse
         do throws(HTTPClientError) { answer = try await http.send(request) } catch {
-            // As in Kubernetes, a server that cannot be reached is not asked again: every request would wait for it.
+            // As in Kubernetes, an unreachable server is not retried, because every request would wait for it.
             switch error {
             case .closed: throw Failure(text: "\(error)", mayPass: true)
             case .timeout: throw Failure(text: "\(error)", result: "timeout")

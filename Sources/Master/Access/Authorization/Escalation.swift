@@ -23,7 +23,7 @@ package struct Escalation: Sendable {
         }
     }
 
-    /// Everything that a role with an aggregation rule may come to hold.
+    /// All permissions, because a role with an aggregation rule may come to hold any.
     private static let everything = [
         PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]), PolicyRule(verbs: ["*"], urls: ["*"])
     ]
@@ -49,7 +49,7 @@ package struct Escalation: Sendable {
         return comparable(old) == comparable(write.object)
     }
 
-    /// Without what the collector writes, what the server keeps, and what is empty.
+    /// The object without the fields that the garbage collector or the server writes, and without empty ones.
     private static func comparable(_ object: JSON) -> JSON {
         let ignored: Set<String> = [
             "ownerReferences", "finalizers", "selfLink", "managedFields", "resourceVersion", "generation"

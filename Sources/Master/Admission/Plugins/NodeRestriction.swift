@@ -61,8 +61,8 @@ package struct NodeRestriction: AdmissionPlugin {
         }
     }
 
-    /// A mirror pod only shows a pod that the kubelet already runs. If it named other objects, the node could read
-    /// them.
+    /// A mirror pod only represents a pod that the kubelet already runs. It may reference no other objects, or the node
+    /// could then read them.
     private func mirrorPod(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
         let quoted = Go.quote(node)
         let pod = write.object

@@ -17,7 +17,7 @@ package enum CloudPlan {
         }
     }
 
-    /// Deletes only the version that was seen: a node that is alive after all has posted a new status.
+    /// Deletes only the observed version: a node that is still alive will have posted a new status.
     private static func removal(_ node: NodeView) -> [Change] {
         let text = "Deleting node \(node.name) because it does not exist in the cloud provider"
         return [

@@ -16,7 +16,7 @@ package enum DeviceReleasePlan {
             let name = user["name"]?.string ?? ""
             let uid = user["uid"]?.string ?? ""
             if let pod = pods[name], pod.uid == uid { return !pod.needsNoDevices }
-            // The cache may not show a new pod yet, or still its predecessor of the same name.
+            // The cache may not have a new pod yet, or may still have an older pod of the same name.
             changes.append(.require(.missing(.pods, Target(namespace: claim.namespace, name: name, uid: uid))))
             return false
         }

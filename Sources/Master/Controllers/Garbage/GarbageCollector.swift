@@ -79,7 +79,7 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// `object`: as the API server has just shown it.
+    /// Evaluates an object as freshly read from the API server.
     private func judge(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         var answers: OwnerAnswers = [:]
         while true {
@@ -100,8 +100,8 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// nil when the API server does not answer; an owner of a kind that is not served counts as present, so that
-    /// nothing is lost.
+    /// Whether an owner exists; nil if the API server does not respond. An owner of an unserved kind counts as
+    /// existing, so that nothing is deleted wrongly.
     private func exists(_ owner: OwnedObject.Reference, for object: OwnedObject, _ leader: ActingLeader) async -> Bool?
     {
         let kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)

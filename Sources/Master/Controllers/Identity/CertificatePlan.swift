@@ -45,7 +45,7 @@ package enum CertificatePlan {
         guard let problem = foreignAddress(identity, node, taken, nodesAt) else {
             return .now(message: "Auto approving kubelet serving certificate of the node itself.")
         }
-        // A machine that joins waits for the answer; for a node that runs an administrator may still approve it.
+        // A joining machine waits for the decision. For a running node, an administrator may still approve the request.
         return isJoining ? .deny(message: problem) : nil
     }
 
@@ -68,7 +68,7 @@ package enum CertificatePlan {
         String(identity.commonName.dropFirst(SignerRules.nodePrefix.count))
     }
 
-    /// The node whose client certificate somebody else asks for: a machine that joins. nil: it is another request.
+    /// The node for which a joining machine requests a client certificate; nil for other requests.
     static func joiningNode(_ request: JSON, _ identity: RequestedIdentity) -> String? {
         guard request["spec", "signerName"]?.string == clientSigner,
             identity.commonName.hasPrefix(SignerRules.nodePrefix),
@@ -169,7 +169,7 @@ struct CertificateController: Sendable {
         case nil: break
         }
         guard CertificatePlan.wantsSignature(request) else {
-            // The address that a node asks for may be free later.
+            // The requested address may become free later.
             let isOpen = lifetime > CertificatePlan.decidedMilliseconds
             return Performed(again: min(lifetime - age + 1000, isOpen ? Self.openMilliseconds : .max))
         }

@@ -112,7 +112,7 @@ struct NamespaceSweep: Sendable {
         for served in order where !remainders.contains(where: \.isInTheWay) {
             for resource in served { remainders.append(await empty(resource, namespace.name, leader)) }
         }
-        // Objects that cannot be seen may be left in the namespace.
+        // The namespace may still contain objects of unavailable API groups.
         let unavailable = served.unavailable()
         let conditions = NamespaceConditions.make(remainders, unavailable: unavailable, now: leader.now())
         var changes = report(namespace, conditions)

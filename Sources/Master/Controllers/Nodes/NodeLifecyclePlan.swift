@@ -96,8 +96,7 @@ package struct NodeLifecyclePlan: Sendable {
             registration($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
         }
         for node in nodes {
-            // Taints first: their update holds only for the version that the cache shows, and the status patch makes a
-            // new one.
+            // Taints come first: their update requires the cached version, which the status patch would change.
             var changes = taint(node, ready: ready(node), &memory.pace)
             let isSilent = silent.contains(node.name)
             if isSilent { changes += markUnknown(node) }
@@ -105,8 +104,8 @@ package struct NodeLifecyclePlan: Sendable {
             if turned {
                 changes.append(.event(node.event("NodeNotReady", "Node \(node.name) status is now: NodeNotReady")))
             }
-            // A kubelet that still reports would set its pods ready again, so they are marked once. Those of a silent
-            // node are marked in each round.
+            // A kubelet that still reports would set its pods ready again, so they are marked only once. Pods of a
+            // silent node are marked in every round.
             if turned || isSilent { changes += markPods(pods(node.name)) }
             if turned || !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
         }

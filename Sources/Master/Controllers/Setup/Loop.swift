@@ -13,7 +13,7 @@ package final class Loop: Sendable {
         var queue = KeyQueue()
         var expectations = Expectations()
         var leader: ActingLeader?
-        /// Raised with every change of leadership: results and timers of an earlier term are ignored.
+        /// Incremented at each leadership change. Results and timers of an earlier term are ignored.
         var term = 0
         var timers: [String: Int64] = [:]
         /// Queue metrics across all terms.
@@ -70,7 +70,7 @@ package final class Loop: Sendable {
             state = State(leader: leader.named(name), term: state.term + 1, figures: state.figures)
             return state.term
         }
-        // Changes enqueue their keys from now on, so no object is missed that appears while the others are listed.
+        // From now on changes enqueue their keys, so no object that appears during the listing is missed.
         let keys = seed()
         state.withLock { state in
             guard state.term == term else { return }

@@ -73,7 +73,7 @@ struct AttachLoop: ControllerArea {
         }
         caches.pods.onChange { [self] _, old, new in
             guard let pod = new ?? old, !pod.claims.all.isEmpty else { return }
-            // Only the pod's place and end matter here.
+            // Only the pod's node and its termination matter here.
             if let old, let new, old.nodeName == new.nodeName, old.isFinished == new.isFinished { return }
             for name in pod.claims.all { enqueue(shelves.claims.get("\(pod.namespace)/\(name)")) }
         }

@@ -54,8 +54,8 @@ enum ClaimPlan {
     private static func named(_ world: ClaimWorld) -> [Change] {
         let claim = world.claim
         guard let volume = world.named else { return pending(claim) + [.again(milliseconds: 15_000)] }
-        // Claim and volume that name each other belong together, also with different classes: a claim without a class
-        // got the default one.
+        // A claim and a volume that name each other are bound even if their classes differ, because a claim without a
+        // class got the default one.
         if VolumeMatch.isReserved(volume, for: claim) { return bind(volume, claim) }
         if volume["spec", "claimRef"] == nil {
             guard let problem = VolumeMatch.problem(volume, claim) else { return bind(volume, claim) }
@@ -65,7 +65,7 @@ enum ClaimPlan {
         return pending(claim) + [.event(claim, warning: true, "FailedBinding", text)]
     }
 
-    /// A claim that had a volume keeps it or has lost it.
+    /// A claim that was bound either keeps its volume or becomes Lost.
     private static func bound(_ world: ClaimWorld) -> [Change] {
         let claim = world.claim
         if claim["spec", "volumeName"]?.string?.isEmpty ?? true {

@@ -32,7 +32,7 @@ enum ClaimProvision {
         [.event(claim, warning: true, "ProvisioningFailed", message), .again(milliseconds: 15_000)]
     }
 
-    /// The chosen node has no volume, or is gone: the scheduler chooses again.
+    /// The chosen node cannot provide the volume or is gone, so the scheduler must choose again.
     private static func unselect(_ claim: JSON) -> [Change] {
         var changed = claim
         changed["metadata", "annotations", LocalStorage.selectedNode] = nil

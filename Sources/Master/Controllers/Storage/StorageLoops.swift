@@ -160,7 +160,7 @@ extension StorageLoops {
         }
     }
 
-    /// Claims of a class that still look for a volume.
+    /// Enqueues the unbound claims of a class.
     private func wake(_ className: String) {
         for claim in shelves.claims.values("open:\(className)") { claims.enqueue(claim.key) }
     }

@@ -1,4 +1,4 @@
-// The rolling update of a daemon set, and its status.
+// The rolling update and the status of a DaemonSet.
 
 import API
 

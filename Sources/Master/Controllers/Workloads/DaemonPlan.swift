@@ -4,7 +4,7 @@
 
 import API
 
-/// A node as one daemon set sees it.
+/// A node and its pods, from the point of view of one DaemonSet.
 struct DaemonPlace {
     let node: NodeView
     /// A pod should run here.
@@ -14,7 +14,7 @@ struct DaemonPlace {
     /// The set's pods for this node; finished ones that are being deleted are left out.
     let pods: [PodView]
 
-    /// Pods that neither ended nor are being deleted, those on the node first, then the oldest first.
+    /// Pods that are neither finished nor terminating: scheduled ones first, then the oldest first.
     let alive: [PodView]
 
     init(_ node: NodeView, _ fit: (runs: Bool, stays: Bool), _ pods: [PodView]) {
@@ -35,7 +35,7 @@ package struct DaemonPlan: Sendable {
     static let generationLabel = "pod-template-generation"
     static let generationAnnotation = "deprecated.daemonset.template.generation"
     static let burstMax = 250
-    /// The age at which a failed pod is replaced, so that a node that refuses the pod is not asked repeatedly.
+    /// The minimum age at which a failed pod is replaced, so that a node that rejects the pod is not flooded.
     static let failedRestMilliseconds: Int64 = 10_000
 
     let daemons: JSON
@@ -110,7 +110,7 @@ package struct DaemonPlan: Sendable {
         delete(surplus)
     }
 
-    /// Pods that ended where one should run: they go, and the next round makes new ones.
+    /// Deletes finished pods on nodes that should run one. The next round creates new ones.
     private mutating func ended(on place: DaemonPlace) -> [PodView] {
         var ended: [PodView] = []
         for pod in place.pods where pod.isFinished && !pod.isBeingDeleted {
@@ -177,6 +177,6 @@ package struct DaemonPlan: Sendable {
 }
 
 extension PodView {
-    /// The node that a daemon pod is for: where it runs, or where its affinity sends it.
+    /// The node of a daemon pod: the one that it runs on, or the one that its affinity selects.
     var targetNode: String { nodeName.isEmpty ? affinityNode : nodeName }
 }

@@ -67,7 +67,7 @@ extension DeploymentPlan {
         return dropAvailable(least) || cleaned > 0
     }
 
-    /// Pods of old sets that do not work anyway go first.
+    /// Unhealthy pods of old ReplicaSets are removed first.
     private mutating func dropUnhealthy(_ spare: Int64) -> Int64 {
         var dropped: Int64 = 0
         for i in old.indices where dropped < spare && old[i].replicas > old[i].available {

@@ -104,7 +104,7 @@ extension DeploymentPlan {
         Conditions.set(&conditions, Conditions.make("ReplicaFailure", "True", reason, message, now: now, updated: true))
     }
 
-    /// Looks again when the deadline is over, since nothing else would wake it.
+    /// Requeues the Deployment for its progress deadline, because no event would do so.
     private mutating func waitForDeadline(_ status: JSON) {
         guard hasDeadline, !isComplete(status), !isPaused,
             let progressing = conditions.first(where: { $0["type"]?.string == "Progressing" }),

@@ -138,7 +138,7 @@ struct Claim {
         return (adoptions.isEmpty ? [] : [Self.confirmation(of: owner, resource)]) + adoptions + releases
     }
 
-    /// An owner that is already deleted must not adopt: the garbage collector would delete the adopted with it.
+    /// An owner that is being deleted must not adopt, or the garbage collector would delete the adopted pods with it.
     static func confirmation(of owner: JSON, _ resource: GroupVersionResource) -> Change {
         .require(.alive(resource, Target(owner)))
     }
@@ -168,7 +168,8 @@ enum PodTemplate {
 
 /// Which pods go first when there are too many.
 enum DeletionOrder {
-    /// `related`: the pods of all sets of the same owner; of pods that share a node with many of these, one goes early.
+    /// Sorts pods for deletion. `related` are the pods of all sets with the same owner; a pod that shares its node with
+    /// many of them is deleted earlier.
     static func sorted(_ pods: [PodView], related: [PodView], now: Int64) -> [PodView] {
         let perNode = Dictionary(related.filter { $0.isActive }.map { ($0.nodeName, Int64(1)) }, uniquingKeysWith: +)
         func rank(_ pod: PodView) -> [Int64] {

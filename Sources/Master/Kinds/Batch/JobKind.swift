@@ -31,7 +31,7 @@ struct JobKind: StoredKind {
         for label in [Self.oldNameLabel, Self.nameLabel] where labels[label] == nil { labels[label] = job.name }
         for label in [Self.oldUIDLabel, Self.uidLabel] where labels[label] == nil { labels[label] = job.uid }
         job["spec", "template", "metadata", "labels"] = JSON(labels)
-        // As its defaults make it of the stored job.
+        // The template as the stored Job's defaults would produce it.
         if job.labels.isEmpty { job["metadata", "labels"] = JSON(labels) }
         if job["spec", "selector", "matchLabels", Self.uidLabel] == nil {
             job["spec", "selector", "matchLabels", Self.uidLabel] = .string(job.uid)

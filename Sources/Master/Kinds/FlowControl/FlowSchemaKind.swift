@@ -155,7 +155,7 @@ enum FlowSubject {
     }
 }
 
-/// One condition of a type.
+/// Validates that each condition type occurs once.
 enum FlowConditions {
     static func check(_ object: JSON, _ issues: inout Issues) {
         var types = Set<String>()

@@ -107,7 +107,7 @@ enum LabelKeys {
                 issues.invalid(path[member][i], .string(key), Names.qualifiedName(key))
             }
         }
-        // The server adds one requirement a key; another of the same key was the client's.
+        // The server adds one requirement per key, so a second one with that key came from the client.
         var seen = Set(selector?["matchLabels"]?.object?.keys ?? [])
         for expression in selector?[list: "matchExpressions"] ?? [] {
             let key = expression[text: "key"]

@@ -28,7 +28,7 @@ package enum PodAnnotationValidation {
     }
 
     private static func isCost(_ text: String) -> Bool {
-        // Upstream takes no plus sign and no zero in front.
+        // Kubernetes accepts no plus sign and no leading zero.
         Int32(text) != nil && text.first != "+" && (text == "0" || text.first != "0")
     }
 

@@ -14,7 +14,7 @@ enum StorageValidation {
 
     static func check(_ source: String, _ volume: JSON, at place: FieldPath, _ issues: inout Issues) {
         let value = volume[source] ?? [:]
-        // Upstream's answers call one of them by its old name.
+        // Kubernetes' error messages use an old name for one of these fields.
         let path = place[source == "gcePersistentDisk" ? "persistentDisk" : source]
         for member in needed[source] ?? [] { issues.needText(value, member, at: path) }
         switch source {

@@ -48,7 +48,7 @@ struct VolumeValidation {
         if given.isEmpty { issues.required(path, "must specify a volume type") }
         for (i, source) in given.enumerated() {
             if i > 0 {
-                // Two names in upstream's answers differ from the fields'.
+                // Two names in Kubernetes' error messages differ from the field names.
                 let shown = ["cephfs": "cephFS", "downwardAPI": "downwarAPI"][source] ?? source
                 issues.forbidden(path[shown], "may not specify more than 1 volume type")
             } else {

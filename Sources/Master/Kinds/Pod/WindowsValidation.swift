@@ -13,7 +13,7 @@ enum WindowsValidation {
         "appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem", "privileged",
         "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup"
     ]
-    /// They are in the spec and not in its context.
+    /// These fields are in the spec itself, not in its security context.
     private static let ofSpec: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
 
     /// `spec.os`

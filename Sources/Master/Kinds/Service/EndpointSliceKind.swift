@@ -145,7 +145,7 @@ struct EndpointSliceKind: StoredKind {
         return list
     }
 
-    /// Labels say which service it belongs to: they count too.
+    /// A change of labels raises the generation too, because they say which Service the slice belongs to.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
         let members = ["addressType", "endpoints", "ports"]
         return members.contains { new[$0] != old[$0] } || new.labels != old.labels

@@ -3,8 +3,8 @@
 import API
 
 enum WorkloadValidation {
-    /// `spec.selector` and `spec.template`; `kind` is in upstream's text about an empty selector, `old` is the spec
-    /// that an update replaces.
+    /// Validates `spec.selector` and `spec.template`. `kind` appears in the message about an empty selector, and `old`
+    /// is the spec that an update replaces.
     static func selectorAndTemplate(_ spec: JSON, old: JSON?, kind: String, _ issues: inout Issues) {
         let path: FieldPath = "spec.selector"
         let selector = spec["selector"]

@@ -150,8 +150,8 @@ package struct ComponentPods: Sendable {
         }
     }
 
-    /// The part of a status that makes a write necessary. The node controller makes the pods of an unready node
-    /// unready, in their conditions alone.
+    /// The status fields whose change requires a write. The node controller marks the pods of an unready node as not
+    /// ready, but only in their conditions.
     private static func facts(_ status: JSON) -> [JSON?] {
         let container = status["containerStatuses"]?.elements.first
         let ready = status["conditions"]?.elements.first { $0["type"] == "Ready" }

@@ -47,7 +47,7 @@ final class BootstrapDuty: Duty {
             through: client)
     }
 
-    /// A policy or webhook of the cluster may forbid this binding; all else continues then.
+    /// A policy or webhook may forbid this binding; the rest of the bootstrap then continues.
     private func bindAdministrators(_ bootstrap: Bootstrap) async -> Bool {
         do throws(StatusError) {
             try await bootstrap.administrators()

@@ -59,7 +59,7 @@ package final class Duties: Sendable {
             task = Task(name: "duty \(type(of: duty).duty)") {
                 var leads = false
                 for await term in news {
-                    // Also when the news of that end was overtaken by this term.
+                    // This also ends the previous term if its end was never reported separately.
                     if leads { duty.end() }
                     if let term { duty.begin(term) }
                     leads = term != nil

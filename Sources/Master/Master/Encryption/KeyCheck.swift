@@ -53,7 +53,7 @@ final class KeyCheck: Sendable {
         found.withLock { $0 = "\(error)" }
     }
 
-    /// The controllers of a leader read values.
+    /// Transfers leadership, because a leader's controllers must be able to read values.
     private static func handOver(_ replica: Replica, _ logger: Logger) async {
         guard replica.status.role == .leader else { return }
         do { try await replica.transferLeadership(to: nil) } catch {

@@ -103,12 +103,12 @@ package struct ClusterIdentity: Sendable {
         try storeCA.issue(CertificateSpec(commonName: name, usages: [.client]))
     }
 
-    /// The certificate of a command that has this directory. No binding limits it.
+    /// The certificate for a command that can read the `pki` directory. It is not limited by RBAC.
     package func administratorCertificate(name: String) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issue(CertificateSpec(commonName: name, organizations: ["system:masters"], usages: [.client]))
     }
 
-    /// The certificate of a kubeconfig. The group's bindings are its rights.
+    /// The certificate of a kubeconfig. Its permissions are those of its group's bindings.
     package func kubeconfigCertificate(name: String, group: String) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issueRSA(CertificateSpec(commonName: name, organizations: [group], usages: [.client]))
     }

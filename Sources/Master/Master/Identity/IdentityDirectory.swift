@@ -28,8 +28,8 @@ struct IdentityDirectory {
         try settle()
     }
 
-    /// A copy that was taken while the first master was still writing would give this master a key of its own, whose
-    /// tokens the others refuse.
+    /// Rejects an incomplete copy of the directory. Otherwise this master would create its own key, whose tokens the
+    /// others refuse.
     private func checkWholeness() throws(PKIError) {
         let made = ["store-ca.key", "front-proxy-ca.key"].filter { PrivateFile.exists("\(path)/\($0)") }
         guard !made.isEmpty else { return }

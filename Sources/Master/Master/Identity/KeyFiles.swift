@@ -80,7 +80,7 @@ package struct KeyFiles: Sendable, Hashable {
                 next = try ClientCertificate(pem: authority.ownPEM).fingerprintSHA256
             }
         }
-        // One that is not trusted, or signs already, was left by an interrupted step.
+        // An interrupted step may have left a key that is not trusted, or already signs.
         if let found = next, found == signer || !trusted.contains(found) { next = nil }
         return KeyFacts(signer: signer, trusted: trusted, next: next)
     }

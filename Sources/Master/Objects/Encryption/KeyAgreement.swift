@@ -11,7 +11,7 @@ package enum KeyAgreement {
 
     private static func key(_ master: String) -> Key { Key(prefix + master) }
 
-    /// Records the keys of a master, unless that is done already.
+    /// Records a master's key fingerprints, unless they are recorded already.
     package static func record(
         _ fingerprints: Set<String>, of master: String, in store: any ReplicatedStore
     ) async throws(StatusError) {

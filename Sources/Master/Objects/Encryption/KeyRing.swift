@@ -15,8 +15,9 @@ package final class KeyRing: ValueOpener {
     private let rules: [Rule]
     private let readers: [any ValueSealer]
 
-    /// `lacking`: fingerprints of keys that a master does not have. They encrypt nothing while there is another key, or
-    /// while nothing below a prefix is encrypted (`isBegun`). `plugin` makes the sealer of a KMS provider.
+    /// `lacking` are the fingerprints of keys that some master does not have. Such a key is not used while another one
+    /// exists, or while nothing under a prefix is encrypted yet (`isBegun`). `plugin` creates the sealer of a KMS
+    /// provider.
     package init(
         _ configuration: EncryptionConfiguration, lacking: Set<String> = [],
         isBegun: (_ prefix: [UInt8]) -> Bool = { _ in true },

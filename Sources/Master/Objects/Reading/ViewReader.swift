@@ -75,7 +75,7 @@ package final class TreeCache: Sendable {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = stored.tree(resource) else {
             return nil
         }
-        // Definitions would take all the room, and are rarely read.
+        // CRDs would fill the cache, and are rarely read.
         if resource.resource == Definition.resource { return tree }
         kept.withLock { kept in
             if kept.storedBytes + stored.textBytes > Self.storedBytesMax { kept = Kept() }

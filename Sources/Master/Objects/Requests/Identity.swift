@@ -5,7 +5,7 @@ import API
 package enum Identity {
     /// A random UUID, version 4.
     package static func uid() -> String {
-        // Each number is a system call, and each request gets such a text.
+        // Each random number costs a system call, and every request needs such an ID.
         let high = UInt64.random(in: 0 ... .max) & ~0xf000 | 0x4000
         let low = UInt64.random(in: 0 ... .max) & ~(0b11 << 62) | 0b10 << 62
         return String(unsafeUninitializedCapacity: 36) { text in

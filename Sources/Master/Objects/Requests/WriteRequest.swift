@@ -59,8 +59,8 @@ extension WriteRequest {
         return attributes.name.isEmpty ? old?.name ?? "" : attributes.name
     }
 
-    /// The object's name in refusals. Where the server made the name, this is the client's prefix, so that a controller
-    /// that tries repeatedly records one event and not many.
+    /// The object's name in error messages. For a generated name this is the prefix, so that a controller's repeated
+    /// failures become one event.
     private var shownName: String {
         if hasMadeName { return object["metadata", "generateName"]?.string ?? "" }
         let name = objectName

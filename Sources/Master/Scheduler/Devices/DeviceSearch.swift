@@ -21,7 +21,7 @@ struct DeviceSearch {
     private enum Outcome {
         case found
         case none
-        /// Every way on would give a claim more devices than it can have.
+        /// Every remaining option would give a claim more devices than it may have.
         case tooMany
     }
 
@@ -187,7 +187,7 @@ extension DeviceSearch {
         if already >= plan.count { return try serve(claim: claim, request: request + 1) }
         if choices[claim].count + plan.count - already > Self.devicesMax { return .tooMany }
         if let all = plan.all {
-            // Each way to serve the requests before this one leads here.
+            // Every solution for the preceding requests reaches this point.
             try memo.spend(1, on: node.name)
             guard take(all[already], plan, claim) else { return .none }
             let outcome = try choose(plan, claim, request, already: already + 1, from: 0)

@@ -3,7 +3,7 @@
 
 import API
 
-/// How many pods that attract or repel one pod are in each domain. A domain is a label of nodes and one of its values.
+/// The number of pods in each topology domain that attract or repel one pod. A domain is one value of a node label.
 package struct AffinityCounts: Sendable {
     /// By the value of one label.
     private typealias Counts = [String: Int]
@@ -17,7 +17,7 @@ package struct AffinityCounts: Sendable {
     private var unwanted: [Counts]
     /// By label: pods whose own anti-affinity matches this pod.
     private var forbidden: [String: Counts] = [:]
-    /// The pod matches its own terms: the first of a group that wants to be together may go anywhere.
+    /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
     private let matchesItself: Bool
 
     init(_ pod: SchedulingPod, _ snapshot: Snapshot) {

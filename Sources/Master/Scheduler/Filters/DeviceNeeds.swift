@@ -19,7 +19,7 @@ package struct ClaimedDevices: Sendable {
 }
 
 struct DeviceNeeds: Sendable {
-    /// More requests and devices than this are refused: a search goes as deep.
+    /// The most requests and devices of a pod, which bounds the depth of the search.
     static let depthMax = 512
     /// The API's limit for the alternatives of a request. The first one scores this much, each later one 1 less.
     private static let alternativesMax = 8

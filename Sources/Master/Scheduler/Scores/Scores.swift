@@ -91,8 +91,8 @@ struct Scores {
             })
     }
 
-    /// Images that the node has already: big ones count, very big ones not more. An image that few nodes have counts
-    /// less, so that not all pods follow the first.
+    /// Scores the images that a node already has, by size up to a cap. An image that few nodes have counts less, so
+    /// that pods do not all follow the first one.
     private func images() -> [Int64]? {
         let low: Int64 = 23 << 20
         let high = (1000 << 20) * Int64(max(1, pod.images.count))

@@ -33,7 +33,7 @@ package struct Snapshot: Sendable {
     /// The slot of a known node.
     func slot(of name: String) -> Int? { index[name].flatMap { slots[$0].isKnown ? $0 : nil } }
 
-    /// Whether a pod of lower priority stands anywhere.
+    /// Whether any node has a pod of lower priority.
     func hasPods(below priority: Int64) -> Bool { priorities.keys.contains { $0 < priority } }
 
     /// Adds a node or takes its new state; returns the state before, and whether something changed that scheduling
@@ -136,7 +136,7 @@ extension Snapshot {
         return i
     }
 
-    /// Gives the slot of an unknown node back when nothing is there any more.
+    /// Frees the slot of an unknown node once no pod is on it.
     private mutating func release(_ i: Int) {
         guard !slots[i].isKnown, slots[i].pods.isEmpty, index.removeValue(forKey: slots[i].view.name) != nil else {
             return

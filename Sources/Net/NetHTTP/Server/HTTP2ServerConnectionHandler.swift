@@ -91,7 +91,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// The client has to come again on a new connection; requests in flight end here.
+    /// Closes the connection, so that the client must reconnect. Requests in flight end.
     func sendAway() {
         context?.eventLoop.assumeIsolated().execute { [weak self] in self?.stop() }
     }

@@ -64,7 +64,7 @@ package struct HTTPServerConfiguration: Sendable {
     package var writeHighWatermarkBytes = 64 << 10
     /// Bytes of a refused body that are read and dropped, so that the client gets to read the refusal.
     package var discardBytesMax = 64 << 20
-    /// Seconds since 1970, for the end of clients' certificates.
+    /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
     /// Makes the answer to requests that never reach the service (413, 431, 400, 408).
     package var errorResponder: @Sendable (HTTPServerError) -> HTTPAnswer = { error in

@@ -41,7 +41,7 @@ final class ServerConnection {
     var clientCertificateFailure: String?
     /// The client was asked to continue with another connection.
     var isEnding = false
-    /// Called when the client's certificate ended while the connection was open: the client has to come again.
+    /// Called when the client's certificate expires while the connection is open. The client must reconnect.
     var onExpiry: () -> Void = {}
 
     init(shared: ServerShared, remoteAddress: String, isSecure: Bool) {

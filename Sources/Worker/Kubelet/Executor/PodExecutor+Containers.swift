@@ -71,7 +71,7 @@ extension PodExecutor {
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await canRecurse(spec.json, context.pod))
-        // Volumes of the machine may lie on a dead network file system.
+        // Host volumes may be on an unresponsive network file system.
         var mounts = try await PatientThread.run("mount", "the volumes of \(spec.name)") {
             try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
         }
@@ -303,7 +303,7 @@ extension PodExecutor {
 
     // MARK: stop
 
-    /// The least time between SIGTERM and SIGKILL, also when the pod's grace period is over (as in Kubernetes).
+    /// The minimum time between SIGTERM and SIGKILL, even after the grace period has ended, as in Kubernetes.
     private static let graceSecondsMin: Int64 = 2
 
     func kill(

@@ -90,7 +90,7 @@ extension PodExecutor {
         return await removeRemains(context)
     }
 
-    /// Records of the runtime, the pod's group, and at last our own record of it.
+    /// Removes the runtime's records, the pod's cgroup, and finally the kubelet's own record of the pod.
     func removeRemains(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {

@@ -57,7 +57,8 @@ extension PodExecutor {
         }
     }
 
-    /// CPU for the pods of class Burstable as a whole, so that they and BestEffort pods share as they asked.
+    /// Sets the CPU weight of the Burstable class as a whole, so that Burstable and BestEffort pods share CPU according
+    /// to their requests.
     func shareCPU(burstable milliCPU: Int64) async {
         guard configuration.makesPodCgroups, let places = groups.known,
             !qualityGroups.isShared(burstable: milliCPU, places)

@@ -233,8 +233,8 @@ package final class PodExecutor: Sendable {
         registered.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
     }
 
-    /// Why a pod that is new here may not run on this node. Labels may be newer than the Node that is known: only a new
-    /// reading refuses a pod.
+    /// Why a new pod may not run on this node. The cached Node's labels may be stale, so a pod is rejected only after a
+    /// fresh read.
     private func placementRefusal(_ context: PodContext) async -> PodRefusal? {
         guard context.sandbox == nil, context.pod["status", "startTime"] == nil,
             let known = registered.withLock({ $0 }), let refusal = PodAdmission.placement(context.pod, known)

@@ -17,7 +17,7 @@ package struct PodStatusWriter: Sendable {
         var body = status
         for key in known.object?.keys ?? [] where status[key] == nil { body[key] = .null }
         patch["status"] = body
-        // A condition that another client has added since is in no object that this kubelet knows.
+        // Another client may have added a condition that this kubelet has not seen yet.
         if !pod.resourceVersion.isEmpty { patch["metadata", "resourceVersion"] = .string(pod.resourceVersion) }
         let written: JSON
         do throws(StatusError) {

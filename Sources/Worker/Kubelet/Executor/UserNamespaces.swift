@@ -13,7 +13,8 @@ package final class UserNamespaces: Sendable {
 
     private struct State {
         var ranges: UserRanges
-        /// Pods whose range cannot be read. Until they are gone no range is given: it could be one of theirs.
+        /// Pods whose recorded range is unreadable. Until they are gone no range is allocated, because it could be one
+        /// of theirs.
         var unclear: Set<String> = []
     }
 

@@ -83,7 +83,7 @@ package final class ExclusiveCPUs: Sendable {
         if own != nil { resources.cpuQuota = 0 }
     }
 
-    /// Writes the state down, then moves the containers that share.
+    /// Saves the state, then updates the containers that use the shared CPUs.
     private func settle() async throws {
         let (grants, shared) = ledger.withLock { ($0.grants, $0.shared) }
         let entries = grants.sorted { $0.key < $1.key }.map { uid, containers in

@@ -39,7 +39,7 @@ package final class MemoryKeeper: Sendable {
             var next = ledger
             for container in spec.takers { try next.give(container, of: spec, near: hints[container.name]) }
             guard next.grants != ledger.grants else { return }
-            // On disk first: memory that is not noted would be given away twice.
+            // Saved to disk first, or the memory could be allocated twice after a restart.
             try write(next)
             ledger = next
         }

@@ -61,7 +61,7 @@ package final class PodClaims: Sendable {
         // No driver is called before all are known to be there: a pod that cannot start is removed without them.
         for driver in Set(claims.flatMap(\.drivers)) { try drivers.check(driver) }
         for claim in claims {
-            // Not in the claim's turn: claims that share a device would wait for each other.
+            // This runs outside the claim's lock, or claims that share a device would deadlock.
             await awaitReleases(before: claim)
             try await turns.pass(claim.uid) { try await self.prepare(claim, for: pod.uid) }
         }

@@ -160,7 +160,7 @@ package final class ImageSource: Sendable {
         return outcome
     }
 
-    /// Ids of all images. When the runtime does not say, every image counts as there before: none is removed then.
+    /// The IDs of all images. If the runtime does not respond, every image counts as preloaded, and none is removed.
     private func presentImages() async -> KnownImages {
         do throws(RuntimeError) { return .these(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
     }
@@ -197,7 +197,7 @@ package final class ImageSource: Sendable {
                         secret: secret.bytes, of: PullSecret(namespace: pod.namespace, name: name, uid: secret.uid))
                 }
             } catch {
-                // Like a secret that does not exist: the pull shows whether it was needed.
+                // Treated like a missing secret: the pull will show whether it was needed.
                 logger.info("a pull secret is not read", metadata: ["secret": "\(name)", "error": "\(error)"])
             }
         }
@@ -276,8 +276,7 @@ extension ImageSource {
     /// This kubelet pulled the image, so that it may remove it.
     package func wasPulledHere(_ id: String) -> Bool { pulled.withLock { $0.contains(id) } }
 
-    /// Looks for images that may go. `body` gets a function that removes one, unless a container has come to need it
-    /// meanwhile.
+    /// Scans for removable images. `body` gets a function that removes one, unless a container has started to need it.
     package func collect(
         _ body: (_ remove: (Image) async throws(RuntimeError) -> Bool) async throws(RuntimeError) -> Void
     ) async throws(RuntimeError) {

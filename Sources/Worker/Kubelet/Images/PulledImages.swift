@@ -23,7 +23,7 @@ package struct PulledImages: Sendable {
 
     package func add(_ id: String, _ access: ImageAccess = .open) throws(FileError) {
         try Files.makeDirectory(directory, isDurable: true)
-        // An empty file, as a power cut could leave it, would open the image to every pod.
+        // An empty file, as a power cut could leave, would make the image available to every pod.
         try Files.write(access.json.serialized(), to: path(id), mode: 0o600, isDurable: true)
     }
 

@@ -11,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far above what pods, probes and relists can have in progress together.
+    /// Far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
@@ -74,7 +74,7 @@ package final class KubeletLoop: Sendable {
     /// Sets the node's conditions of pressure, for which new pods are refused.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
 
-    /// The machine shuts down: new pods are refused. Or it does not, after all.
+    /// Sets whether the machine is shutting down. While it is, new pods are rejected.
     package func tell(isShuttingDown: Bool) {
         isEnding.store(isShuttingDown, ordering: .relaxed)
         post.yield(.shutdown(isShuttingDown))
@@ -147,7 +147,7 @@ package final class KubeletLoop: Sendable {
         }
     }
 
-    /// A file that cannot be read costs only what it tells.
+    /// An unreadable file loses only its own record.
     private func rememberedAllocations() -> [String: PodAllocation] {
         @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {

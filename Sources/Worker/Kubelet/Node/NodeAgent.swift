@@ -12,7 +12,7 @@ import System
 package final class NodeAgent: Sendable {
     /// How long a ready node stays ready while a kubelet that was started again has not seen its runtime.
     private static let startMax: Nanoseconds = .seconds(10)
-    /// Between two events about another machine that is the same node.
+    /// The interval between events about another machine that acts as this node.
     private static let twinEvery: Nanoseconds = .seconds(3600)
     private let configuration: KubeletConfiguration
     private let facts: MachineFacts
@@ -134,7 +134,7 @@ package final class NodeAgent: Sendable {
             onNode(node)
             tellTwin(node, now)
             noteCIDRs(node)
-            // Its pods run on: an unready node would take them out of their Services.
+            // The node's pods keep running, and an unready node would remove them from their Services.
             if isStarting(now), NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
@@ -148,7 +148,7 @@ package final class NodeAgent: Sendable {
             tellReadiness(problem == nil, now)
             return .written
         } catch  where error.isConflict {
-            // Taints and the pod range are written by others at the same moment; the next look has them.
+            // Others write taints and the pod CIDR concurrently; the next read will have them.
             logger.debug("the node changed meanwhile", metadata: ["error": "\(error)"])
             return .missed
         } catch {
@@ -222,7 +222,7 @@ package final class NodeAgent: Sendable {
         return node
     }
 
-    /// Labels of the Node win over those of the flags: an administrator may have changed them.
+    /// The Node's labels take precedence over the flags, because an administrator may have changed them.
     private func tellOtherLabels(_ node: JSON) {
         for (key, value) in configuration.labels.sorted(by: { $0.key < $1.key }) where node.labels[key] != value {
             let command = "kubectl label node \(configuration.nodeName) --overwrite \(key)=\(value)"

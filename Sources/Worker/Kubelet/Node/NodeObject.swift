@@ -157,8 +157,8 @@ package enum NodeObject {
         return amounts
     }
 
-    /// Resources in the old status that this kubelet does not know. Extended ones were written by others: pods can
-    /// request all that is in the capacity. The rest is gone from the machine.
+    /// The resources in the old status that this kubelet does not manage. Extended resources were added by others and
+    /// are kept, fully allocatable. The rest no longer exist on the machine.
     private static func foreignAmounts(_ known: JSON, _ old: JSON) -> [(String, JSON)] {
         let names = ["capacity", "allocatable"].flatMap { old[$0]?.object?.members.map(\.key) ?? [] }
         return Set(names).subtracting(known.object?.members.map(\.key) ?? []).sorted().map { name in

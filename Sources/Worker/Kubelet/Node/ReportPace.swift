@@ -7,7 +7,7 @@ package struct ReportPace: Sendable, Equatable {
         case written
         /// No answer, or a conflict with another writer.
         case missed
-        /// The API understood, and says no.
+        /// The API rejected the status.
         case refused
     }
 

@@ -7,7 +7,7 @@ import Pods
 package struct RuntimeHealth: Sendable {
     /// Silence of the runtime after which the node is not ready, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
-    /// The same for the look at all pods.
+    /// The same limit for the poll of all pods.
     static let lookSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
@@ -34,7 +34,7 @@ package struct RuntimeHealth: Sendable {
         }
     }
 
-    /// False until the runtime and the look at all pods have answered for the first time.
+    /// False until the runtime and the poll of all pods have each succeeded once.
     package func isKnown(lookedAt: Nanoseconds?) -> Bool { answeredAt != nil && lookedAt != nil }
 
     /// Why the node is not ready; nil when it is. `lookedAt`: when all pods were last seen.

@@ -7,7 +7,7 @@ import System
 
 struct HealthPort: Sendable {
     let port: Int
-    /// When the kubelet last looked at all pods; nil: not yet.
+    /// When the kubelet last polled all pods; nil before the first time.
     let lookedAt: @Sendable () -> Nanoseconds?
 
     /// nil when the port is taken: that is reported, and the kubelet does without it.

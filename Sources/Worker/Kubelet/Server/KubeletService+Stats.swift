@@ -32,7 +32,7 @@ extension KubeletService {
         executor.times.set(wanted: wanted, ready: ready)
     }
 
-    /// The check is made now: nobody may ask for the kubelet's health otherwise.
+    /// Runs the health check now, because nothing else may have requested it.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
         let silence = loop.lookedAt.map { Clock.steady() &- $0 } ?? 0
         health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.lookSilenceMax)

@@ -174,7 +174,7 @@ package final class StatsCollector: Sendable {
         return []
     }
 
-    /// The log and what rotation put aside; with Docker, the file of Docker's to which the log's name leads.
+    /// The size of the log and its rotated files. With Docker, the size of the file that the log links to.
     private static func logBytes(_ status: ContainerStatus) -> Int64? {
         let path = status.logPath
         guard !path.isEmpty else { return nil }

@@ -9,7 +9,8 @@ package struct AddressGroup: Sendable {
     package static let beaconMilliseconds: Int64 = 150
     /// A worker is given up after so long without a beacon.
     package static let silenceMilliseconds: Int64 = 600
-    /// A lower worker that continues holding an address for so long does not hear this one: it keeps the address.
+    /// A lower-ranked worker that keeps announcing an address for this long cannot hear this one, so it is left the
+    /// address.
     package static let deafMilliseconds: Int64 = 1000
     /// How often a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
@@ -54,7 +55,7 @@ package struct AddressGroup: Sendable {
     /// The families of which the others know addresses that this worker can serve.
     private var told: Set<IPFamily> = []
 
-    /// Listens first: a worker that knows no others would take every address away from them.
+    /// Listens first: a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
         listensUntil = now + Self.silenceMilliseconds
@@ -83,7 +84,7 @@ package struct AddressGroup: Sendable {
         peers[source] = peer.entries.isEmpty ? nil : peer
     }
 
-    /// Another worker has or had the address: machines of the network may have learned its link.
+    /// Another worker has or had the address, so other machines may have cached its MAC.
     private mutating func announceAgain(_ address: IPAddress) {
         guard held[address] != nil else { return }
         held[address] = Self.announcementsMax
@@ -165,8 +166,7 @@ extension AddressGroup {
         return now - since < Self.deafMilliseconds
     }
 
-    /// Spreads the addresses over the workers. When one comes or goes, only its own addresses move (rendezvous
-    /// hashing).
+    /// Ranks a worker for an address (rendezvous hashing). When a worker joins or leaves, only its own addresses move.
     private static func rank(
         _ address: IPAddress, _ link: LinkAddress, isPreferred: Bool
     ) -> (Int, UInt64, LinkAddress) {

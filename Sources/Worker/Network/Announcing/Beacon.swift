@@ -11,7 +11,7 @@ package struct Beacon: Hashable, Sendable {
     /// A frame with so many passes every network that carries IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
     private static let mark: [UInt8] = Array("Tern".utf8)
-    /// The form's number, which is behind the mark: addresses have 4 bytes in the first, 16 in the second.
+    /// The format version, which follows the marker: addresses have 4 bytes in the first, and 16 in the second.
     private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
     /// Mark, form, preference, two addresses, a count.
     private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }

@@ -102,7 +102,7 @@ package enum NetworkDevices {
         let home = places.first { $0.address == nodeAddress }?.device
         var byIndex: [UInt32: Set<IPAddress>] = [:]
         for address in addresses.subtracting(own) {
-            // A network of one address is a link to one pod.
+            // A single-address network is a link to one pod.
             let near = places.filter { !$0.range.isOneAddress && $0.range.contains(address) }
             let best = near.max { $0.range.prefix < $1.range.prefix }
             if let index = best?.device ?? home { byIndex[index, default: []].insert(address) }

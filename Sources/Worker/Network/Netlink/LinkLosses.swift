@@ -39,7 +39,7 @@ package final class LinkLosses {
             if count > 0 {
                 isLost = isLost || Self.losses(buffer[..<count]).contains(where: devices.contains)
             } else if count < 0, errno == ENOBUFS {
-                // Too much happened to be told.
+                // The socket's buffer overflowed, so notifications were lost.
                 isLost = true
             } else if count == 0 || errno != EINTR {
                 return isLost

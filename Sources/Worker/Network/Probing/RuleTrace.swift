@@ -69,7 +69,7 @@ package final class RuleTrace {
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
         var group = Int32(NFNLGRP_NFTRACE.rawValue)
         let solNetlink: Int32 = 270
-        // A socket without a number takes the kernel's messages for its own, and drops them.
+        // An unbound socket would mistake the kernel's messages for its own, and drop them.
         var place = sockaddr_nl()
         place.nl_family = sa_family_t(AF_NETLINK)
         let isBound = withUnsafePointer(to: &place) {

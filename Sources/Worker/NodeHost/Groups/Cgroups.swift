@@ -49,7 +49,8 @@ package struct Cgroups: Sendable {
         return problems + write(layout.limits(group, resources))
     }
 
-    /// systemd makes no controller's directory that it does not know: those are made like any other group's.
+    /// systemd creates no directories for controllers that it does not know, so these are created like those of any
+    /// other cgroup.
     private func startSlices(_ group: String, _ resources: ContainerResources) throws {
         guard Self.unit(group) != nil else { return }
         var (parent, path) = ("-.slice", "")
@@ -111,7 +112,7 @@ package struct Cgroups: Sendable {
 
     private func remove(_ group: String, endsProcesses: Bool) throws -> [FileError] {
         if let unit = Self.unit(group), exists(group) {
-            // systemd would ask each process and wait.
+            // systemd would signal each process and wait for it.
             if endsProcesses { try killTree(layout.processes(group)) }
             try units.stop(unit)
         }

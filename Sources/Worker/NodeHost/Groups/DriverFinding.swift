@@ -7,7 +7,7 @@ import Pods
 package struct DriverFinding: Sendable {
     /// The runtime's configuration may change while the worker runs.
     package static let askEvery: Nanoseconds = .seconds(30)
-    /// A refusal by runc counts for so long after the last one: then new pods may try.
+    /// An error from runc counts for this long; after that, new pods may try again.
     package static let refusalCounts: Nanoseconds = .seconds(600)
 
     /// The operator's choice, for runtimes that do not say.
@@ -25,7 +25,7 @@ package struct DriverFinding: Sendable {
 
     package func isDue(now: Nanoseconds) -> Bool { askedAt.map { now &- $0 >= Self.askEvery } ?? true }
 
-    /// Takes what the runtime says; nil: it does not say. Then the driver stays, since another one ends all pods.
+    /// Records the runtime's answer. If it is nil, the driver stays unchanged, because a change restarts all pods.
     package mutating func answered(_ answer: GroupDriver?, now: Nanoseconds) {
         askedAt = now
         isGuess = answer == nil && configured == nil && (driver == nil || isGuess)

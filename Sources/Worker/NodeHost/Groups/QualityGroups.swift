@@ -23,7 +23,7 @@ package final class QualityGroups: Sendable {
         self.cgroups = cgroups
         let reserved = machine.reserved
         milliCPU = max(0, machine.milliCPU - reserved.milliCPU)
-        // A limit of an earlier start goes, too.
+        // This also removes a limit from an earlier start.
         memoryBytesMax = reserved.memoryBytes > 0 ? max(1, machine.memoryBytes - reserved.memoryBytes) : -1
         processesMax = max(1, machine.processesMax - reserved.processes)
     }

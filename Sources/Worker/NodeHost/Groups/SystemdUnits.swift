@@ -76,7 +76,7 @@ package struct SystemdUnits: Sendable {
     private func run(_ member: String, _ unit: String, _ arguments: [BusValue]) throws {
         let (connection, isBus) = try connect()
         if isBus {
-            // The bus sees to it that the signal is systemd's.
+            // The bus guarantees that the signal comes from systemd.
             _ = try connection.callBus(
                 "AddMatch",
                 .string(

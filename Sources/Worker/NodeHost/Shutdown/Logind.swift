@@ -70,7 +70,7 @@ package struct Logind: Sendable {
         return ShutdownDelay(file: file)
     }
 
-    /// Every user of the machine may send such a signal: only the login manager's counts.
+    /// Any local user can send such a signal, so only logind's counts.
     private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
         let owner = try connection.callBus("GetNameOwner", .string(Self.service))
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text

@@ -130,7 +130,7 @@ package struct FileSystemRoom {
         return FileSystemRoom(found)
     }
 
-    /// Servers and programs behind a volume name any numbers, also the largest ones for "no limit".
+    /// A volume's server may report any numbers, including the maximum for "no limit".
     package init(_ found: statvfs) {
         func bytes(_ blocks: UInt) -> Int64 {
             let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)

@@ -83,8 +83,8 @@ package final class ClaimDrivers: Sendable {
         for driver in all { await driver.channel.close() }
     }
 
-    /// Takes the devices of absent drivers out of the API. A kubelet that starts does it for all: it does not know yet
-    /// which drivers come back.
+    /// Deletes the ResourceSlices of absent drivers. A starting kubelet does this for all drivers, because it does not
+    /// know yet which will return.
     func wipe() async {
         let now = Clock.steady()
         for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {

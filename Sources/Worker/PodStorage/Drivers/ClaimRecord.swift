@@ -73,7 +73,7 @@ package struct ClaimRecord: Sendable, Equatable {
 
     package func write(to directory: String) throws(FileError) {
         let (path, bytes) = ("\(directory)/\(uid).json", note.serialized())
-        // A driver may name more than a later kubelet would read.
+        // A driver may return more than a restarted kubelet would read back.
         guard bytes.count < Self.bytesMax else { throw FileError("write", path, EFBIG) }
         try Files.makeDirectory(directory, mode: 0o750, isDurable: true)
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)

@@ -233,7 +233,7 @@ package final class DevicePlugins: Sendable {
         guard all.count >= wish.count, let plugin else {
             throw DeviceShortage(resource: wish.resource, wanted: wish.count, available: all.count)
         }
-        // Where the right nodes have enough, the plugin chooses among theirs only.
+        // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
         let available = order.near.count >= wish.count ? order.near : all
         let must = Array(free.reused.filter(available.contains).prefix(wish.count))
         var ids = Array(available.prefix(wish.count))

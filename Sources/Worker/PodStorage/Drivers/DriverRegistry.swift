@@ -85,7 +85,7 @@ package final class DriverRegistry: Sendable {
     /// Runs until the task is cancelled.
     package func run() async {
         do throws(FileError) {
-            // Manifests of drivers mount these directories and expect them.
+            // Drivers' manifests mount these directories and expect them to exist.
             for path in ["/plugins", "/pods", "/plugins_registry"] { try Files.makeDirectory(root + path, mode: 0o750) }
         } catch {
             return logger.error("no CSI drivers can register", metadata: ["error": "\(error)"])
@@ -224,7 +224,7 @@ package final class DriverRegistry: Sendable {
     }
 }
 
-// The state that the API knows.
+// The state as last published to the API.
 extension DriverRegistry {
     /// Creates the node's CSINode and republishes all drivers. It fails while the API is unreachable.
     private func announceAll() async {

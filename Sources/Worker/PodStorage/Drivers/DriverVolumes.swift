@@ -201,7 +201,8 @@ package final class DriverVolumes: Sendable {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
         let end = Clock.steady() &+ Self.attachWithin
         var pause = Duration.milliseconds(50)
-        // First the node says that it uses the volume, then it looks whether that is attached (`AttachedVolume`).
+        // The node first reports that it uses the volume, and only then checks that it is attached (see
+        // `AttachedVolume`).
         var node = try await report()
         while true {
             if AttachedVolume.attached(to: node).contains(volume.key) {
@@ -244,7 +245,7 @@ extension DriverVolumes {
         }
         for (directory, record) in found {
             guard let record else {
-                // Nothing says which driver it was: the kernel lets go of the volume without it.
+                // The driver is unknown, so the volume is unmounted without it.
                 try DriverFolders.clear(directory)
                 continue
             }
@@ -276,7 +277,7 @@ extension DriverVolumes {
         }
     }
 
-    /// A failure keeps no pod from its end: `releaseUnused` tries again.
+    /// A failure does not block the pod's termination; `releaseUnused` retries.
     private func unstage(_ record: DriverRecord) async {
         let directory = folders.staged(record.driver, record.handle)
         guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }

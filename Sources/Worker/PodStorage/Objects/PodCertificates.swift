@@ -99,7 +99,7 @@ package final class PodCertificates: Sendable {
         return issued.credentials
     }
 
-    /// An entry is made before the API is asked, or requests without a place here would pile up there.
+    /// The entry is created before the API call, or requests that do not fit in here would pile up in the API.
     private func entry(at place: Place) throws(VolumeError) -> Entry {
         let entry = entries.withLock { entries -> Entry? in
             if entries[place] == nil && entries.count < Self.certificatesMax { entries[place] = Entry() }
@@ -176,7 +176,7 @@ package final class PodCertificates: Sendable {
             func time(_ member: String) -> Nanoseconds {
                 request["status", member]?.string.flatMap(TimeText.parse) ?? .max
             }
-            // Not all pods of a node renew at once.
+            // Adds jitter, so that a node's pods do not all renew at once.
             let pause = Nanoseconds.random(in: 0..<Nanoseconds.seconds(300))
             entry.issued = Issued(
                 credentials: Credentials(key: pending.key, chain: blocks.map(\.text).joined()),

@@ -35,7 +35,8 @@ package final class LocalVolumeKeeper: Sendable {
     @discardableResult
     static func closeFolder(below root: String) -> FileError? {
         let folder = "\(root)/\(LocalStorage.folder)"
-        // An earlier version left it open. A link leads to a directory of the administrator's, which keeps its mode.
+        // An earlier version left the directory accessible. If it is a link to an administrator's directory, that keeps
+        // its mode.
         if let found = Files.linkStatus(folder), found.isDirectory, found.permissions != 0o700 {
             do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }
         }

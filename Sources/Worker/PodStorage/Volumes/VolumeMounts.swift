@@ -95,7 +95,7 @@ package struct VolumeMounts: Sendable {
         }
         do throws(FileError) {
             let root = try TenantDirectory(volume)
-            // Directories that are missing get the mode of the volume: a user that may write there may write here too.
+            // Missing directories get the volume's mode, so that a user who may write to the volume may write here too.
             let file = try root.open(subPath, making: mode_t(root.status?.permissions ?? 0o750))
             return try bind(file, "\(podDirectory)/volume-subpaths/\(name)/\(container)/\(index)")
         } catch {

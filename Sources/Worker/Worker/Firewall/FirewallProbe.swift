@@ -141,7 +141,7 @@ struct FirewallProbe {
         guard !last.place.table.hasPrefix("tern-"),
             let chain = steps.compactMap({ step in base.first { $0.place == step.place } }).last
         else { throw WorkerError("\(last.place.table) \(last.place.chain) dropped a packet") }
-        // Many rules refuse addresses for documentation where packets arrive: that says nothing of other addresses.
+        // Many rule sets drop documentation addresses on ingress, which says nothing about other addresses.
         return way == .toPods && chain.hook == 0 ? nil : FirewallDrop(way, chain.place)
     }
 }

@@ -44,7 +44,7 @@ package struct FirewallRemedy: Hashable, Sendable {
         let keeper = keeper(of: drop.place)
         switch keeper {
         case .firewalld:
-            // Both: the first is for the next start, the second for now.
+            // Two commands: one is permanent, and one takes effect now.
             let zone = ["--zone=trusted", "--add-source=\(pods)"]
             return [["firewall-cmd", "--permanent"] + zone, ["firewall-cmd"] + zone]
         case .ufw:

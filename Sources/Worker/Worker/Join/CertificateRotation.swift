@@ -118,7 +118,7 @@ package struct CertificateRotation: Sendable {
         switch try await posted.answer(through: client, within: isNew ? patience : .zero) {
         case .issued(let issued):
             do throws(PKIError) { try show(issued, isServing: isServing) } catch {
-                // It does not fit its key, and never will.
+                // The certificate does not match its key, and never will.
                 renewal.posted = nil
                 throw error
             }

@@ -161,7 +161,7 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// A service that ended here would start again and post another request, forever.
+    /// If the service exited here, it would restart and post another request, forever.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")

@@ -48,15 +48,15 @@ package struct SigningRequest: Sendable {
                 case .undecided: if !isKnownAsLate { try isLate(posted.name) }
                 }
             } catch let error as StatusError where error.code >= 500 && isKnownAsLate {
-                // The masters are away: another request would not be decided sooner.
+                // The masters are unreachable, so another request would not be decided sooner.
             }
             (time, isKnownAsLate) = (.zero, true)
             try await Task.sleep(for: Self.latePollEvery)
         }
     }
 
-    /// Makes a key and asks for its certificate. The name comes from here, so that a command that is interrupted at any
-    /// moment finds its request again: nobody else gets this node's name for some minutes.
+    /// Generates a key and requests its certificate. The request's name is chosen here, so that an interrupted command
+    /// can find it again. That matters because the node's name stays reserved for some minutes.
     package func post(
         through client: any ObjectClient, keep: (PostedRequest) throws -> Void = { _ in }
     ) async throws -> PostedRequest {

@@ -54,7 +54,7 @@ package struct WorkerRemains {
 
     private func endProcesses(_ graceSeconds: Int) -> [String] {
         let pods = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
-        // As a runtime stops containers: the first process of each is asked.
+        // As a runtime does, sends the signal to the first process of each container.
         for pid in ProcessTable.read().children(of: pods) { kill(pid, SIGTERM) }
         waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: pods).isEmpty }
         let runtime = "\(dataDirectory)/containerd/config.toml"

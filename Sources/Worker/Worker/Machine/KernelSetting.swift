@@ -44,9 +44,9 @@ package enum NetworkSettings {
         }
     }
 
-    /// A machine that begins to forward IPv6 forgets the routes that its routers announced, its way to the internet
-    /// among them, unless the interface is set to listen to routers anyway (2). The node's interface is set before a
-    /// router has announced anything, too. Pods' interfaces never are.
+    /// Preserves routes from router advertisements. A machine that enables IPv6 forwarding drops them, including its
+    /// default route, unless the interface has `accept_ra` 2. The node's interface gets that setting even before any
+    /// advertisement; pods' interfaces never do.
     private static func keptRoutes(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
         do {
             return try LocalAddresses.devicesWithRouters(addresses).map { "net/ipv6/conf/\($0)/accept_ra" }

@@ -61,8 +61,8 @@ package struct AutoscalerPlan: Sendable {
     /// Whether the metrics decide: not when the target is switched off or outside the limits.
     package func needsMetrics(_ target: ScaleTarget) -> Bool { range.contains(target.replicas) && target.replicas > 0 }
 
-    /// The new size; nil: the target keeps its own. `metrics`: one for each of the spec, empty when they are not
-    /// needed.
+    /// The new replica count; nil leaves it unchanged. `metrics` has one entry per metric of the spec, or none if they
+    /// are not needed.
     package mutating func decide(
         _ target: ScaleTarget, _ metrics: Result<[MetricOutcome], SelectionFault>, _ pace: inout ScalingPace
     ) -> Rescale? {
@@ -101,7 +101,7 @@ package struct AutoscalerPlan: Sendable {
         return limited.replicas
     }
 
-    /// The largest proposal; nil when the metrics do not say enough.
+    /// The largest proposal; nil if the metrics are insufficient.
     private mutating func judge(
         _ metrics: Result<[MetricOutcome], SelectionFault>, _ size: Int64
     ) -> (Int64, title: String)? {

@@ -95,7 +95,7 @@ package struct ScalingPace: Sendable {
             message: "the desired count is within the acceptable range")
     }
 
-    /// How far the policies let it go.
+    /// The replica count that the scaling policies allow.
     private func limit(_ rules: JSON?, _ current: Int64, _ now: Int64, isUp: Bool) -> Int64 {
         let select = rules?["selectPolicy"]?.string ?? "Max"
         guard select != "Disabled" else { return current }

@@ -148,7 +148,7 @@ struct BatchLoops: ControllerArea {
             guard let failure = performed.failures.first, case .create(.jobs, _) = failure.change else {
                 return performed
             }
-            // Either an earlier leader created the job and the cache will show it, or it has another owner.
+            // Either an earlier leader created the Job and the cache will show it soon, or it has another owner.
             if failure.error.isAlreadyExists { return performed }
             let text = "Error creating job: \(failure.error.message)"
             _ = await leader.perform([.event(cron, warning: true, "FailedCreate", text)])

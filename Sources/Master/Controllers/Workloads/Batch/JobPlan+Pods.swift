@@ -45,7 +45,7 @@ extension JobPlan {
         var surplus = sorted.filter { !hasPlace($0) }
         var kept: [PodView] = []
         var taken: Set<Int64> = []
-        // Of the pods that share an index the one that has got furthest stays.
+        // Of several pods with the same index, the most advanced one stays.
         for pod in sorted.reversed() where hasPlace(pod) {
             if let index = pod.job?.index, taken.insert(index).inserted {
                 kept.append(pod)

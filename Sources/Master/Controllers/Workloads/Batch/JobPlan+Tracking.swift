@@ -47,7 +47,7 @@ extension JobPlan {
         /// Those that the status names for the first time.
         var named: [PodView] = []
         var indexes: [Int64] = []
-        /// More pods have ended than the status may name at once.
+        /// More pods have finished than the status may list at once.
         var isCut = false
     }
 
@@ -111,7 +111,7 @@ extension JobPlan {
         setCondition(outcome.isSuccess ? "Complete" : "Failed", "True", outcome.reason, outcome.message)
         let mode = isIndexed ? "Indexed" : "NonIndexed"
         if outcome.isSuccess {
-            // The API refuses an end before the start, and the clock of another leader may have been ahead.
+            // The API rejects a completion time before the start time, and another leader's clock may have been ahead.
             let start = Timestamp.milliseconds(status.startTime?.string ?? "") ?? now
             status.completionTime = .string(Timestamp.seconds(max(now, start)))
             if let completions, status.succeeded > completions {

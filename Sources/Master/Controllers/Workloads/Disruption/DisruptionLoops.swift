@@ -20,7 +20,7 @@ struct DisruptionLoops: ControllerArea {
             let found = DisruptionPlan.needsSizes(budget) ? await sizes.read(pods.compactMap(\.owner)) : [:]
             var performed = await leader.perform(
                 DisruptionPlan.changes(budget, pods: pods, now: leader.now()) { found[$0] ?? .success(nil) })
-            // No cache tells when the size of such a controller can be read.
+            // No cache event says when such a controller's size becomes readable.
             if found.values.contains(where: { $0.isUnknown }) {
                 performed.again = min(performed.again ?? .max, Self.retryMilliseconds)
             }

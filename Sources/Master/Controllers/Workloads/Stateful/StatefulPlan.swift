@@ -195,7 +195,7 @@ package struct StatefulPlan: Sendable {
             return true
         }
         guard let last = condemned.last else { return true }
-        // A pod that is not up holds the others back, unless it is the one to go.
+        // A pod that is not ready blocks the others, unless it is the one to be deleted.
         let firstDown = condemned.first { !isAvailable($0.pod) }
         if last.pod.isBeingDeleted { return false }
         if isAvailable(last.pod) && isReady(last.pod) || firstDown?.ordinal == last.ordinal { delete(last) }
