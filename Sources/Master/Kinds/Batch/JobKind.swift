@@ -31,7 +31,7 @@ struct JobKind: StoredKind {
         for label in [Self.oldNameLabel, Self.nameLabel] where labels[label] == nil { labels[label] = job.name }
         for label in [Self.oldUIDLabel, Self.uidLabel] where labels[label] == nil { labels[label] = job.uid }
         job["spec", "template", "metadata", "labels"] = JSON(labels)
-        // The template as the stored Job's defaults would produce it.
+        // A Job without labels gets those of its template, as defaulting would do for the stored Job.
         if job.labels.isEmpty { job["metadata", "labels"] = JSON(labels) }
         if job["spec", "selector", "matchLabels", Self.uidLabel] == nil {
             job["spec", "selector", "matchLabels", Self.uidLabel] = .string(job.uid)

@@ -35,7 +35,7 @@ package struct MachineFacts: Sendable, Equatable {
 
     package init() {}
 
-    /// Reads the machine; what cannot be read keeps its default.
+    /// The most paths that `throttlingPaths` lists.
     private static let throttlingPathsMax = 32
 
     package static func read(rootDirectory: String) -> MachineFacts {

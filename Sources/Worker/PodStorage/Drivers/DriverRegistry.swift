@@ -224,7 +224,7 @@ package final class DriverRegistry: Sendable {
     }
 }
 
-// The state as last published to the API.
+// Publishing drivers to the API.
 extension DriverRegistry {
     /// Creates the node's CSINode and republishes all drivers. It fails while the API is unreachable.
     private func announceAll() async {
