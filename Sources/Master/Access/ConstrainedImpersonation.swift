@@ -22,8 +22,8 @@ enum ImpersonationMode: String {
         return Names.dnsSubdomain(name).isEmpty ? name : nil
     }
 
-    /// The modes in which a caller may try to become `wanted`. Nodes and service accounts have fixed groups: a caller who
-    /// asks for others needs the older verb `impersonate`.
+    /// The modes in which a caller may try to become `wanted`. Nodes and service accounts have fixed groups: a caller
+    /// who asks for others needs the older verb `impersonate`.
     static func all(for wanted: UserInfo, caller: UserInfo) -> [ImpersonationMode] {
         let hasOnlyName = wanted.uid.isEmpty && wanted.groups.isEmpty && wanted.extra.isEmpty
         if let node = node(wanted.name) {

@@ -52,7 +52,8 @@ package struct MachinePorts: Hashable, Sendable {
         }
     }
 
-    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the node's.
+    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the
+    /// node's.
     package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
         Finding(
             "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",

@@ -75,8 +75,8 @@ struct SettingsFile: Hashable, Sendable {
 
     private enum Part { case begin, plain, quoted(by: UInt8) }
 
-    /// Reads to the end of the value's last line, where the position stays. Quotes count at the value's begin and behind
-    /// other quotes only.
+    /// Reads to the end of the value's last line, where the position stays. Quotes count at the value's begin and
+    /// behind other quotes only.
     private func readValue(_ position: inout Int) -> String {
         var value: [UInt8] = []
         /// Blanks behind it belong to the value only if more follows.

@@ -43,8 +43,8 @@ package struct TLSRules: Hashable, Sendable {
         self.suites = names
     }
 
-    /// By the names of kube-apiserver and the kubelet; nil or empty: the default. Suites of TLS 1.3 may be named, and are
-    /// always on.
+    /// By the names of kube-apiserver and the kubelet; nil or empty: the default. Suites of TLS 1.3 may be named, and
+    /// are always on.
     package init(kubernetesMinimum minimum: String?, suites: String?) throws(PKIError) {
         let versions = ["": Version.v12, "VersionTLS12": .v12, "VersionTLS13": .v13]
         guard let version = versions[minimum ?? ""] else {

@@ -4,8 +4,8 @@
 
 import API
 
-/// An object's metadata as the garbage collector keeps it. A class, so that the graph and the informers, which both have
-/// every object of the cluster, share one copy.
+/// An object's metadata as the garbage collector keeps it. A class, so that the graph and the informers, which both
+/// have every object of the cluster, share one copy.
 package final class OwnedObject: Sendable {
     package struct Reference: Sendable, Hashable {
         package var apiVersion: String

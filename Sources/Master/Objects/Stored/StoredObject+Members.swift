@@ -1,5 +1,6 @@
 // Single members of a stored object, found without parsing the rest: the text of `spec`, the labels, one annotation.
-// Stored JSON is written by `encode` alone, so that it has no spaces between tokens. Damaged text gives nil, never a trap.
+// Stored JSON is written by `encode` alone, so that it has no spaces between tokens. Damaged text gives nil, never a
+// trap.
 import API
 
 extension StoredObject {

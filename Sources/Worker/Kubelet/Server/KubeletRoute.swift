@@ -89,8 +89,8 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a container
-    /// needs `create` as well.
+    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a
+    /// container needs `create` as well.
     package func verbs(_ method: String) -> [String] {
         let verb = Self.verb(method)
         return switch self {

@@ -64,7 +64,8 @@ package final class RuleTrace {
     package init() throws(NetlinkError) {
         descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard descriptor >= 0 else { throw NetlinkError(request: "netfilter socket", errno: errno) }
-        // Each rule that counts or logs the packet is a step, and the kernel tells all of them while the packet is sent.
+        // Each rule that counts or logs the packet is a step, and the kernel tells all of them while the packet is
+        // sent.
         var room = Self.roomBytes
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
         var group = Int32(NFNLGRP_NFTRACE.rawValue)

@@ -59,8 +59,8 @@ struct FirewallProbe {
         return try result.get()
     }
 
-    /// A machine forwards packets only once its worker runs, or the operator wants it to. In IPv4 the link's own setting
-    /// is enough; in IPv6 the machine's counts, which changes its routes.
+    /// A machine forwards packets only once its worker runs, or the operator wants it to. In IPv4 the link's own
+    /// setting is enough; in IPv6 the machine's counts, which changes its routes.
     private func forward() throws {
         guard family == .v4 else {
             guard KernelSetting("net/ipv6/conf/all/forwarding").value != 0 else {
