@@ -98,7 +98,9 @@ package final class MasterNode: Sendable {
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork)
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
-        outsideTokens = OpenIDTokens(configuration.access.authentication.issuers, group: group, logger: logger)
+        outsideTokens = OpenIDTokens(
+            configuration.access.authentication.issuers, proxy: configuration.access.outboundProxy, group: group,
+            logger: logger)
         configuration.access.apply(to: &policies, outsideTokens)
         authorizers = configuration.access.authorizers(metrics, group: group, logger: logger)
         policies.authorizers = authorizers
@@ -139,6 +141,10 @@ package final class MasterNode: Sendable {
     /// Opens the replica, then the API; returns when the API accepts requests.
     package func start() async throws {
         try await replica.start()
+        if ForeignStore.isForeign(count: replica.view().count) {
+            await replica.stop()
+            throw MasterError("\(configuration.storeDirectory): \(ForeignStore.explanation)")
+        }
         await encryption?.start()
         try keyCheck.start(
             replica, encryption, acceptsUnreadable: configuration.encryption.acceptsUnreadable, logger)
