@@ -1,4 +1,4 @@
-// Time is a count of ticks: timeouts of followers, heartbeats and checks of leaders.
+// Raft's timers, driven by ticks: followers' election timeouts, and the leader's heartbeats and health checks.
 
 extension RaftCore {
     /// One tick of time passed.
@@ -8,8 +8,9 @@ extension RaftCore {
         if isLeader { tickLeader() } else { tickFollower() }
     }
 
-    /// For a shell that reports ticks late, because its machine is overloaded: a follower waits longer before it
-    /// campaigns, and a leader before it stops for want of a quorum. A vote for another peer does not wait.
+    /// Extends the timeouts of a peer whose machine is overloaded and delivers ticks late. A follower waits longer
+    /// before it campaigns, and a leader before it steps down for lack of a quorum. Voting for another peer is not
+    /// delayed.
     package mutating func wait(longerBy ticks: Int) { patience = min(max(0, ticks), settings.patienceTicksMax) }
 
     private mutating func tickFollower() {
@@ -47,7 +48,7 @@ extension RaftCore {
 
     /// A leader whose disk hangs hands over, then stops. False when it stopped.
     private mutating func checkDisk() -> Bool {
-        // A single voter goes on leading and serves reads: no other peer can lead.
+        // A single voter continues leading and serves reads: no other peer can lead.
         guard isSaveStalled, configuration.allVoters != [id] else { return true }
         handOver()
         guard saveAge >= UInt64(settings.saveStallTicks + settings.electionTicksMin) else { return true }

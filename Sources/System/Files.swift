@@ -1,5 +1,5 @@
-// The file system through plain system calls: no Foundation, every failure named. Paths are absolute.
-// Blocking; callers run it outside event loops.
+// File system operations through plain system calls, without Foundation. Every failure is thrown. Paths are absolute.
+// The calls block, so run them outside event loops.
 import Glibc
 
 /// A system call that failed.
@@ -235,7 +235,7 @@ package enum Files {
         guard mount(source, path, nil, UInt(MS_BIND), nil) == 0 else { throw FileError("bind mount", path) }
     }
 
-    /// Unmounts what is mounted at a path; a path that is no mount is fine.
+    /// Unmounts a path. A path that is not a mount point is ignored.
     package static func unmount(_ path: String) throws(FileError) {
         guard umount2(path, Int32(MNT_DETACH) | Int32(UMOUNT_NOFOLLOW)) == 0 || errno == EINVAL || errno == ENOENT
         else {

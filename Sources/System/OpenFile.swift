@@ -1,5 +1,5 @@
-// Open files and directories as values that close themselves. What was opened stays the same file, whatever its name
-// means later.
+// File and directory descriptors that close automatically. A descriptor keeps referring to the same file even if its
+// path later names another one.
 import CLinux
 import Glibc
 
@@ -20,7 +20,7 @@ package final class OpenFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// A path that leads to this very file.
+    /// A path that always refers to this open file.
     package var pinnedPath: String { "/proc/self/fd/\(descriptor)" }
 
     package var status: FileStatus? { FileStatus(file: descriptor) }
@@ -47,7 +47,7 @@ package final class OpenFile: Sendable {
 
 /// The entries of an open directory. Their names are bytes, which need not be text.
 final class DirectoryStream {
-    /// Where the name stands in an entry, on all machines of 64 bits.
+    /// Where the name is in an entry, on all machines of 64 bits.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
     private static let dot = CChar(46)
 

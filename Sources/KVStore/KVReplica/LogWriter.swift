@@ -1,6 +1,5 @@
-// Writes saves to the log: those that queued while the disk was busy are the next batch. A snapshot is installed before
-// the log is reset to it. A full disk is tried again (nothing was acknowledged); any other failure ends the process: it
-// is never retried.
+// The thread that writes the Raft log. Saves that queue up while the disk is busy form the next batch. A snapshot is
+// installed before the log is reset to it. On a full disk the write is retried; any other failure ends the process.
 import Glibc
 import KVCore
 import KVDisk
@@ -51,7 +50,7 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
-    /// Queued like a save: marks the present state as wrong, with all states that came before. A later one replaces it.
+    /// Queued like a save: marks the current state as wrong, with all states that came before. A later one replaces it.
     package func distrustState() { add(.distrust) }
 
     private func add(_ step: Step) {
@@ -169,7 +168,7 @@ package final class LogWriter: Sendable {
 }
 
 extension Clock {
-    /// Time in which the machine slept counts: promises end meanwhile.
+    /// Monotonic milliseconds, including time in suspend: lease-read promises expire during that time too.
     static func milliseconds() -> Int64 { sinceBoot() / 1_000_000 }
     static func seconds() -> Double { Double(steady()) / 1e9 }
     /// The wall clock: for display, never to decide anything.

@@ -1,5 +1,5 @@
-// One master: the replica, the API server over it, and the loops that run only on the leader. Starts the replica first
-// and stops it last. A leader hands leadership over before it closes its listeners.
+// Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
+// The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
 import API
 import APIClient
 import APIServer
@@ -175,7 +175,7 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Hands leadership over, lets requests under way end, closes the data.
+    /// Hands leadership over, lets requests in flight end, closes the data.
     package func stop() async {
         server.drain()
         dismissal.stop()
@@ -234,7 +234,7 @@ package final class MasterNode: Sendable {
             !result.initialPeers.contains(where: { $0.id == own.member })
         {
             result.joins = true
-            // Others may have joined since the flags were written.
+            // Other masters may have joined since the flags were written.
             let recorded = try ClusterRecord(directory)?.members ?? []
             if !recorded.isEmpty { result.initialPeers = recorded }
         }

@@ -1,5 +1,5 @@
-// The reasons why the replacement of a key has to wait: masters that do not use the identity's present files yet, and
-// nodes that follow with a delay. Pure.
+// Decides whether a key rotation can take its next step. It must wait for masters that do not use the current key files
+// yet, and for nodes that have not caught up. No I/O.
 import API
 
 package struct KeyPlan: Sendable {
@@ -29,7 +29,7 @@ package struct KeyPlan: Sendable {
         }
     }
 
-    /// The operator's steps before `tern keys finish`. Empty: nothing is under way.
+    /// The operator's steps before `tern keys finish`. Empty: nothing is in progress.
     package var left: [String] {
         guard wanted.stage == .signing else { return [] }
         let work =

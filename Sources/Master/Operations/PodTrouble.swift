@@ -1,5 +1,5 @@
-// Finds why a pod does not run or is not ready, and the command that helps: from its status, its events and its node.
-// `tern trace pod`, the dashboard and `tern doctor` say the same. Pure; texts of users are passed on as they are.
+// Diagnoses why a pod is not running or not ready, from its status, events and node, and suggests a command.
+// `tern trace pod`, the dashboard and `tern doctor` share it. User-supplied text is passed on unchanged. No I/O.
 import API
 
 package struct PodTrouble: Sendable {
@@ -137,7 +137,8 @@ package struct PodTrouble: Sendable {
         }
     }
 
-    /// A registry that refuses wants credentials; otherwise the name is wrong, and is corrected in the pod's owner.
+    /// If the registry denies access, the pod needs credentials. Otherwise the image name is wrong, and must be fixed
+    /// in the pod's owner.
     private func remedy(ofPull message: String, container: String) -> String {
         let words = ["denied", "nauthorized", "authentication", "forbidden"]
         if words.contains(where: message.contains) {
@@ -158,7 +159,7 @@ package struct PodTrouble: Sendable {
         return "deployment/\(name.prefix(upTo: name.lastIndex(of: "-") ?? name.endIndex))"
     }
 
-    /// A step before the containers that fails again and again: volumes, sandbox, network.
+    /// A step before the containers that fails repeatedly: volumes, sandbox, network.
     private var preparation: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let last = warnings.last else { return nil }
         let reason = last["reason"]?.string ?? ""

@@ -1,6 +1,5 @@
-// The plan of an upgrade to the version of this program: problems that forbid it now, the order of the members, and the
-// commands. A finished step needs no record: the members' versions tell what is left. Pure; `tern upgrade plan` gathers
-// the facts.
+// The logic of `tern upgrade plan`: the problems that block an upgrade to this binary's version, the order of the
+// restarts, and their commands. It stores no progress: the members' versions show what is left. No I/O.
 import API
 
 /// A member of the cluster with the version of its program.
@@ -87,7 +86,7 @@ package struct UpgradePlan: Sendable {
     /// Members that last reported the target version and did not answer now.
     private var silent: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
 
-    /// A member that reports no commit runs another program than one that knows its commit.
+    /// A member that reports no commit cannot be running this binary, if this binary knows its commit.
     private func runsTarget(_ member: MemberVersion) -> Bool {
         member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
     }
@@ -130,7 +129,7 @@ package struct UpgradePlan: Sendable {
         version.description + (build.map { " (\($0.summary))" } ?? "")
     }
 
-    /// A warning if members that count as done may run another program all the same.
+    /// A warning if members that count as done may run another program anyway.
     private var uncertainty: String? {
         guard members.contains(where: runsTarget) else { return nil }
         if !silent.isEmpty { return "No answer from \(silent.joined(separator: ", ")): the commit may be another one." }

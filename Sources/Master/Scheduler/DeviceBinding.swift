@@ -1,12 +1,12 @@
-// The step between a decision and the binding of a pod that claims devices: the scheduler writes the chosen devices
-// into the claims and reserves these for the pod; then it waits for drivers that must prepare devices first.
+// The pre-bind step for a pod with ResourceClaims. The scheduler writes the allocated devices into the claims and
+// reserves the claims for the pod. It then waits for drivers that must prepare their devices first.
 
 import API
 
 extension Binding {
     /// Keeps a claim as long as it has devices.
     static let deviceProtection = "resource.kubernetes.io/delete-protection"
-    /// The time limit for preparing devices; upstream's default.
+    /// The time limit for preparing devices; Kubernetes' default.
     private static let devicesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
     private static let attemptsMax = 5
@@ -20,7 +20,8 @@ extension Binding {
                 learn(DeviceClaim(object))
                 if DeviceReadiness(object) != .ready { slow.append(claim) }
             case .refused(let problem, let isUnknown):
-                // Without an answer the write may have been done: its devices must not be given to others meanwhile.
+                // Without a response the write may have succeeded, so its devices must not be given to other pods
+                // meanwhile.
                 if isUnknown { await settle(claim, learn) }
                 await unreserve(claims, learn)
                 return fail(problem)
@@ -87,7 +88,7 @@ extension Binding {
         return try await client.updateStatus(.resourceClaims, namespace: pod.namespace, name: object.name, object)
     }
 
-    /// Asks until it is known what became of a write.
+    /// Polls until the outcome of a write is known.
     private func settle(_ claim: ClaimedDevices, _ learn: (DeviceClaim) -> Void) async {
         var pause = Duration.milliseconds(10)
         while !Task.isCancelled {
@@ -121,7 +122,7 @@ extension Binding {
         return nil
     }
 
-    /// The pod does not come: others may use its claims, and with `takesDevices` their devices.
+    /// Rolls back a reservation, so that other pods may use the claims and, with `takesDevices`, their devices.
     func unreserve(
         _ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void, takesDevices: Bool = false
     ) async {

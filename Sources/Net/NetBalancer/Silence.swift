@@ -1,6 +1,6 @@
-// How long a backend has owed one connection an answer: since the first bytes that the client sent after the backend's
-// last ones. Both directions may run on different threads, and every read updates this: two atomic words, no lock.
-// Bytes that need no answer (a window update of HTTP/2) count too; a successful probe clears them.
+// Measures how long a client has waited for a backend on one connection: since the first bytes that it sent after the
+// backend's last ones. Every read updates it, possibly on different threads, so it uses two atomics and no lock. Bytes
+// that need no response, such as an HTTP/2 window update, count too; a successful probe resets the wait.
 import NIOCore
 import Synchronization
 
@@ -27,7 +27,7 @@ package final class Silence: Sendable {
         return value == 0 ? nil : .uptimeNanoseconds(value)
     }
 
-    /// The backend was alive at `moment`: it owes no answer to earlier bytes, or is only slow.
+    /// The backend was alive at `moment`, so earlier bytes either needed no response or it is only slow.
     package func forgive(before moment: NIODeadline) {
         let value = since.load(ordering: .relaxed)
         guard value != 0, value < moment.uptimeNanoseconds else { return }

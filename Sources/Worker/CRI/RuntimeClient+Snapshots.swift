@@ -1,5 +1,5 @@
-// An image's files as something that can be mounted, for runtimes whose own mounts cannot name an image. CRI has no
-// call for that; containerd's own API, which the same socket serves, has. Field numbers are those of
+// Provides an image's files as a mount, for image volumes on runtimes that cannot mount images themselves. CRI has no
+// call for this, so it uses containerd's own snapshot API on the same socket. Field numbers are those of
 // `containerd.services.snapshots.v1`.
 import API
 import Protobuf
@@ -31,7 +31,7 @@ private struct ImageDetails: ProtobufMessage {
 
 extension RuntimeClient {
     private static let service = "/containerd.services.snapshots.v1.Snapshots/"
-    /// Keeps containerd's collector from a snapshot that no container uses.
+    /// The label that keeps containerd's garbage collector from removing an unused snapshot.
     private static let keptLabel = "containerd.io/gc.root"
     private static let alreadyExists = 6
 
@@ -53,7 +53,7 @@ extension RuntimeClient {
         do throws(RuntimeError) {
             return try await mounts("View", parent: layers)
         } catch {
-            // An earlier try, or an earlier kubelet, made it.
+            // An earlier try, or a previous kubelet process, made it.
             guard error.code == Self.alreadyExists else { throw error }
             return try await mounts("Mounts", parent: "")
         }

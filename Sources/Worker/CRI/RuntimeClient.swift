@@ -1,5 +1,5 @@
-// CRI v1 over gRPC: one short method a call. The transport is a closure so that this file knows no sockets;
-// `RuntimeClient.connect` (RuntimeConnection.swift) gives the real one.
+// The CRI v1 client, with one short method per gRPC call. The transport is a closure, so this file has no socket code;
+// `RuntimeClient.connect` in `RuntimeConnection.swift` provides the real one.
 import Protobuf
 
 /// A container runtime behind a CRI v1 socket.
@@ -8,7 +8,7 @@ package struct RuntimeClient: ContainerRuntime {
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
-    /// Upstream's default for calls that neither stop, pull nor execute.
+    /// Kubernetes' default for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
     /// Pods share a pull, and containerd 1.6 never gives up a stalled one: without a limit they would wait for ever.
     static let pullSeconds: Int64 = 3600

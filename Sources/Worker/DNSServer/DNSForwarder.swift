@@ -1,7 +1,7 @@
-// Sends questions about names outside the zone to upstream servers: over UDP, or over TCP when the client came that
-// way. Each question has a socket of its own, hence a fresh port and a fresh number, and only a connected server's
-// answer to that very question counts. Servers are asked in order; one that stayed silent comes last for a while. The
-// number of questions is bounded, and shared fairly among clients.
+// Forwards DNS queries for names outside the cluster to upstream servers, over UDP, or over TCP if the client used TCP.
+// Each query has its own socket, with a fresh port and ID, and only the connected server's matching response is
+// accepted. Servers are tried in order, and one that timed out is tried last for a while. Concurrent queries are
+// limited, and shared fairly among clients.
 import Logging
 import NIOCore
 import NIOPosix
@@ -56,7 +56,7 @@ final class DNSForwarder: Sendable {
             let now = NIODeadline.now()
             let silent = state.servers.filter { state.silentUntil[$0].map { $0 > now } ?? false }
             let known = state.servers.filter { !silent.contains($0) } + silent
-            // A lone server is asked twice: a packet may be lost.
+            // A single server is tried twice, because a packet may be lost.
             return Array((known.count == 1 ? known + known : known).prefix(Self.attemptsMax))
         }
         guard let order else { return reply(nil) }

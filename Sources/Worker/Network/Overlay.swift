@@ -1,6 +1,6 @@
-// The kernel's side of the overlay between nodes: VXLAN device, neighbours, forwarding entries and routes follow from
-// the plan in OverlayPeer.swift. One tunnel carries both families. It touches only its own device and the routes over
-// it, and gets out of the way of another program's tunnel with the same number.
+// Configures the pod overlay network in the kernel: the VXLAN device, neighbours, forwarding entries and routes,
+// according to the plan in `OverlayPeer.swift`. One tunnel carries both IP families. It touches only its own device and
+// routes, and picks another VNI if another program's tunnel has the default one.
 import API
 import CLinux
 import Glibc
@@ -83,7 +83,7 @@ package final class Overlay {
         try activate(index)
     }
 
-    /// The kernel has one device for each number and port. The usual number stays where it can: nodes of earlier
+    /// The kernel allows one device per VNI and port. The default VNI is kept if possible, because nodes of earlier
     /// releases know no other.
     private static func freeNumber(
         _ wish: UInt32?, _ links: Links
@@ -126,7 +126,7 @@ package final class Overlay {
         let (old, new) = (entries(change.remove), entries(change.add))
         // After an error everything is set again.
         current = nil
-        // Statements of one node must not keep the others' entries away.
+        // One node's invalid data must not block the entries of the others.
         var problems: [NetlinkError] = []
         remove(old, except: new, &problems)
         add(new, except: old, &problems)

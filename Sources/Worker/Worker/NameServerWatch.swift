@@ -1,5 +1,5 @@
-// The machine's DNS servers, which the worker asks for names outside the cluster. They change with the machine's
-// networks: DHCP comes late, a VPN goes up, an operator edits the file. So the file is read again and again.
+// Tracks the machine's DNS servers, to which the worker forwards names outside the cluster. It rereads resolv.conf
+// periodically, because DHCP, a VPN or an operator may change it.
 import API
 import DNSServer
 import Logging
@@ -42,7 +42,7 @@ package struct NameServerWatch: Sendable {
         return text
     }
 
-    /// The addresses in a resolv.conf(5). Pure.
+    /// The addresses in a resolv.conf(5). No I/O.
     package static func servers(_ text: String) -> [String] {
         text.split(whereSeparator: \.isNewline).compactMap { line in
             let words = line.split(whereSeparator: \.isWhitespace)

@@ -84,7 +84,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let known = hosts.filter { $0.trouble != nil }.flatMap { finding in
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
-        // The reason for the silence of these is named already.
+        // The reason why these do not respond has already been reported.
         return hosts + (try await cluster(layout.pki, servers, at: .development)).filter { !known.contains($0.subject) }
     }
 
@@ -111,7 +111,7 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         do throws(StatusError) {
             let nodes = try await access.client.list(.nodes, namespace: nil, ListOptions()).items
-            // Only a master is sure to need the way to the kubelets.
+            // Only a master is certain to need access to the kubelets.
             let unreached = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes) : []
             found += Diagnosis.nodes(nodes, at: place).map { node in
                 node.trouble == nil ? unreached.first { $0.subject == node.subject } ?? node : node
@@ -120,7 +120,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let pods = try await access.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
             let twins = ListOptions(fieldSelector: "reason=DuplicateNode")
             found += Diagnosis.twins(try await access.client.list(.events, namespace: nil, twins).items)
-            // The reason for the trouble of pods on silent machines is named already.
+            // Problems of pods on unresponsive machines are already explained by the machine's own finding.
             found += Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
         } catch {
             found.append(Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
@@ -129,7 +129,7 @@ struct DoctorCommand: AsyncParsableCommand {
         return found
     }
 
-    /// Why no master tells anything: the one that answers at all says so.
+    /// Why no master reports its state, according to one that still responds.
     private func silence(
         of servers: [String], _ access: ClusterAccess.Access, _ error: any Error
     ) async throws -> Finding {

@@ -1,5 +1,5 @@
-// `tern upgrade plan`: looks at a running cluster and tells how it gets to the version of this program. It changes
-// nothing.
+// `tern upgrade plan`: inspects a running cluster and prints the steps that upgrade it to this binary's version. It
+// changes nothing.
 import API
 import APIClient
 import ArgumentParser
@@ -130,7 +130,7 @@ struct UpgradeCommand: ParsableCommand {
                     + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
         }
 
-        /// Without a valid authority no request succeeds.
+        /// Without a valid CA no request succeeds.
         private func checkAuthority(_ access: ClusterAccess.Access) throws {
             let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
             guard end < Timestamp.nowSeconds() else { return }

@@ -1,5 +1,5 @@
-// The constructors of mutating policies: `Object{spec: Object.spec{replicas: 2}}` and `JSONPatch{op: 'add', ...}`. The
-// types need no schema; `typeMismatch` finds type names that contradict the fields.
+// The CEL constructors of mutating policies: `Object{spec: Object.spec{replicas: 2}}` and `JSONPatch{op: 'add', ...}`.
+// The types need no schema; `typeMismatch` finds type names that contradict the fields.
 
 enum PatchLibrary {
     static let overloads: [Overload] = [
@@ -37,7 +37,7 @@ extension CELValue {
 }
 
 extension CELStructure {
-    /// Upstream's message if a type name contradicts its field (`Object{spec: Object.status{}}`); nil: none does.
+    /// Kubernetes' message if a type name contradicts its field (`Object{spec: Object.status{}}`); nil: none does.
     package var typeMismatch: String? {
         if typeName == "JSONPatch" {
             guard case .structure(let inner) = field("value") else { return nil }

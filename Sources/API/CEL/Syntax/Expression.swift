@@ -1,6 +1,7 @@
-// The tree of an expression. Macros are expanded: the tree contains only literals, names, selections, calls,
-// constructors and folds. It exists while one text is compiled; the checker writes its results into the nodes. A node
-// may occur at two places (`optMap` reads its target twice), so that the tree never grows beyond the text.
+// The syntax tree of a CEL expression, after macro expansion. It contains only literals, names, selections, calls,
+// constructors and folds (comprehensions). It exists only during compilation, and the type checker writes its results
+// into the nodes. A node may be referenced twice (`optMap` reads its target twice), so the tree stays linear in the
+// size of the source.
 
 final class Expression {
     indirect enum Kind {
@@ -71,7 +72,7 @@ final class Expression {
     let offset: Int
     /// The length of the longest path from this node down.
     let height: Int
-    /// The nesting by upstream's rules: counts operators, selections and calls of members, but no nodes that macros
+    /// The nesting by Kubernetes' rules: counts operators, selections and calls of members, but no nodes that macros
     /// add.
     var nesting: Int
 
@@ -133,7 +134,7 @@ final class Expression {
     }
 }
 
-/// The functions behind operators, with upstream's names, which appear in messages.
+/// The functions behind operators, with Kubernetes' names, which appear in messages.
 enum Operator {
     static let conditional = "_?_:_", and = "_&&_", or = "_||_", not = "!_", negate = "-_"
     static let equals = "_==_", notEquals = "_!=_", `in` = "@in"

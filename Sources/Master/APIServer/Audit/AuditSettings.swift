@@ -21,7 +21,7 @@ package struct AuditDelivery: Sendable, Hashable {
     package enum Mode: String, Sendable, CaseIterable {
         /// Events wait in a buffer. A full buffer drops new ones.
         case batch
-        /// A request goes on, and its answer is sent, when the backend has the event. No event is dropped for lack of
+        /// A request continues, and its answer is sent, when the backend has the event. No event is dropped for lack of
         /// room.
         case blocking
         /// The same, and a request fails when its first event is not stored.
@@ -86,7 +86,7 @@ package struct AuditWebhookSettings: Sendable {
     package var target: String
     package var tls: ClientTLS?
     package var bearerToken: (@Sendable () -> String?)?
-    /// The pause after the first failed attempt; each later one is half as long again.
+    /// The pause after the first failed attempt; each later pause is 1.5 times the previous one.
     package var backoffSeconds = 10.0
     package var delivery = AuditDelivery.webhook
 

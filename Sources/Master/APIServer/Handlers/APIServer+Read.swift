@@ -1,5 +1,5 @@
-// get and list: answers from memory, as current as requested, without a task. Stored bytes go to the socket without
-// parsing.
+// Handles get and list. Responses come from memory, as fresh as the client asks, without starting a task. Stored JSON
+// is sent without being parsed.
 import API
 import Access
 import KVCore
@@ -41,7 +41,7 @@ extension APIServer {
         let found = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
         if let found, found.isEncrypted { return exchange.fail(Refusals.unreadable(found, read.view.opener)) }
         guard let found, let stored = StoredObject(found.value, revision: found.modRevision) else {
-            // An object that is missing in memory may exist already: this master may lag.
+            // An object that is missing locally may exist already, because this master may lag.
             guard let version = exchange.query("resourceVersion"), !version.isEmpty, !read.isStale else {
                 return exchange.fail(Status.notFound(resource.resource, path.name))
             }
@@ -122,7 +122,7 @@ extension APIServer {
             }
             return
         }
-        // A token of an inconsistent continuation stays without a revision: the whole rest is shown as of now.
+        // The token of an inconsistent continuation has no revision, so the remaining pages show the current state.
         do throws(StatusError) {
             sendList(exchange, resource, try scan.run(), read.view.revision, warnings: warnings)
         } catch { exchange.fail(error) }

@@ -1,4 +1,4 @@
-// The masters' way to kubelets: certificates and ports.
+// The TLS identities and port checks that masters use to connect to kubelets.
 import API
 import NetHTTP
 import NetPKI
@@ -10,15 +10,15 @@ package struct KubeletAccess: Sendable {
     var defaultPort = 10250
     /// For kubelets of the first release: see `ClusterIdentity.formerKubeletClientCertificate`.
     package var formerTLS: ClientTLS?
-    /// Whether a server of the masters may be at a place, so that no kubelet can be there.
+    /// Whether an address and port may belong to a master's own server, and so cannot be a kubelet.
     package var isForeign: @Sendable (_ host: String, _ port: Int) -> Bool = { _, _ in false }
     package init(tls: ClientTLS) { self.tls = tls }
 
-    /// Kubelets of these releases open tunnels for administrators only.
+    /// The kubelet versions that open tunnels only for administrators.
     private static let formerVersions: Set<String> = ["v1.33.0+tern.1", "v1.36.0+tern.1"]
 
-    /// For connections through the kubelet of `node`. Later kubelets tell which keys they use; a node that went back to
-    /// an earlier release keeps that annotation.
+    /// The TLS settings for tunnels through the kubelet of `node`. Newer kubelets report their keys in an annotation,
+    /// which stays on a node that was downgraded.
     package func tunnelTLS(_ node: JSON) -> ClientTLS {
         let version = node["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
         let isFormer = node.annotations[NodeKeys.annotation] == nil || Self.formerVersions.contains(version)

@@ -1,7 +1,6 @@
-// Parses a method and a path into group, version, namespace, resource, name, subresource and RBAC's verb. Pure. It only
-// reads the shape of the path; whether the resource exists is asked of the schema table later. Authorization and the
-// handlers use this one reading of a path, so that a request is never authorized as one thing and carried out as
-// another.
+// Parses an HTTP method and path into group, version, namespace, resource, name, subresource and RBAC verb. It does not
+// check that the resource exists. Authorization and the handlers share this one result, so that a request is never
+// authorized as one thing and executed as another. No I/O.
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
@@ -17,10 +16,10 @@ package struct RequestPath: Sendable, Hashable {
     package var subresource: String = ""
     /// The path after the subresource, for `proxy` paths: `/a/b`; "" when nothing follows.
     package var rest: String = ""
-    /// Whether the resource stands below `namespaces/NAME/`: only namespaced resources are found there.
+    /// Whether the resource is below `namespaces/NAME/`: only namespaced resources are found there.
     package var isBelowNamespace = false
 
-    /// The path is decoded first and then divided at its slashes, as upstream does: `%2F` divides too, and no segment
+    /// The path is decoded first and then divided at its slashes, as Kubernetes does: `%2F` divides too, and no segment
     /// ever holds a slash. Nil when the text cannot be decoded or when a segment is `.` or `..`.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
         guard let decoded = percentDecoded(target.prefix { $0 != "?" && $0 != "#" }) else { return nil }
@@ -36,7 +35,7 @@ package struct RequestPath: Sendable, Hashable {
         return request
     }
 
-    /// Whether a segment is empty: there is nothing at such a path. Only what a proxy passes on may have any.
+    /// Whether the path has an empty segment. Only the proxied part of a path may have one.
     private func hasGap(_ segments: [String]) -> Bool {
         guard let first = segments.firstIndex(of: "") else { return false }
         let passed = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1

@@ -1,5 +1,5 @@
-// The span of one HTTP request, with the store's part as a span below it. It exists only where a collector is
-// configured, and is recorded when the answer's head is sent.
+// The tracing span of one HTTP request, with a child span for the store. It exists only if a collector is configured,
+// and is recorded when the response headers are sent.
 import API
 import KVCore
 import NetHTTP
@@ -19,7 +19,7 @@ struct RequestSpan: Sendable {
         own = tracer.begin(after: caller)
     }
 
-    /// The trace that a write hands on to the pod that it creates: only a client's own trace.
+    /// The trace context that a write passes to the pod that it creates. Only a client's own trace is passed on.
     var handedOn: TraceContext? { caller == nil || !own.isSampled ? nil : own }
 
     func end(_ exchange: Exchange, status: Int) {

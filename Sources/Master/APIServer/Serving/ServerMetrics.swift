@@ -1,5 +1,4 @@
-// The metrics of the API server, under upstream's names. They are cheap enough for every request and do not depend on
-// the kinds that are served.
+// The API server's Prometheus metrics, with kube-apiserver's names. They are cheap enough to update on every request.
 import API
 import Glibc
 import NIOCore
@@ -7,7 +6,7 @@ import NetHTTP
 import Objects
 import Synchronization
 
-/// Counts requests and times; bounds how many are under way.
+/// Counts requests and times; bounds how many are in progress.
 final class ServerMetrics: Sendable {
     let registry: MetricsRegistry
     let requests: MetricFamily
@@ -49,7 +48,7 @@ final class ServerMetrics: Sendable {
         ProcessMetrics.register(registry)
     }
 
-    /// A client has shown a certificate that ends then, in seconds since 1970.
+    /// Records the expiry of a client certificate, in seconds since 1970.
     func sawCertificate(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
 
     fileprivate func refused(_ status: Int, _ labels: [String]) {
@@ -98,7 +97,7 @@ final class RequestObserver: Sendable {
         if bytes > 0 { metrics.responseSizes.observe(Double(bytes), labels.list) }
     }
 
-    /// The request had no seat since `start`.
+    /// Records that the request has waited for a seat since `start`.
     func waited(since start: ContinuousClock.Instant) {
         waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
@@ -106,7 +105,7 @@ final class RequestObserver: Sendable {
     /// The client went away before it was answered.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
-    /// A stream began: it counts as under way until the returned closure is called. `status`: the code of another
+    /// A stream began: it counts as in progress until the returned closure is called. `status`: the code of another
     /// server's answer; nil: the stream is granted.
     func streams(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
         let labels = Labels(exchange).list
@@ -146,7 +145,7 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
-        /// Upstream's metrics name writes by their methods, and so do the rules that read them.
+        /// As in Kubernetes, the metrics label writes by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
             switch attributes.verb {

@@ -1,5 +1,5 @@
-// Creating objects. Order as upstream's: admission, the kind's preparation, validation, validating admission,
-// allocation, transaction.
+// Creates objects. The steps are in kube-apiserver's order: mutating admission, the kind's preparation, validation,
+// validating admission, allocation, and the transaction.
 import API
 import Access
 import Admission
@@ -125,7 +125,7 @@ extension ResourceStore {
 }
 
 extension JSON {
-    /// kind, apiVersion, metadata first; metadata in upstream's order.
+    /// kind, apiVersion, metadata first; metadata in Kubernetes' order.
     func ordered(_ kind: GroupVersionKind) -> JSON {
         var members: [JSONObject.Member] = [
             .init(key: "kind", value: .string(kind.kind)), .init(key: "apiVersion", value: .string(kind.apiVersion))

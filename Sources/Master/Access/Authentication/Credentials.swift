@@ -1,4 +1,4 @@
-// The credentials that a client sent, and the user to whom they belong.
+// The unverified credentials of a request, and the result of authenticating them.
 import API
 import Kinds
 import Objects
@@ -44,7 +44,7 @@ package struct Credentials: Sendable, Hashable {
     }
 }
 
-/// A certificate of the front proxies' authority, with the headers of its request.
+/// A certificate of the front proxies' CA, with the headers of its request.
 package struct FrontProxy: Sendable, Hashable {
     package struct Header: Sendable, Hashable {
         package var name: String
@@ -75,6 +75,6 @@ package struct Identification: Sendable, Hashable {
     package var user: UserInfo
     /// Facts about the credentials for the audit log.
     package var annotations: [String: String] = [:]
-    /// The Secret whose token was shown, when its label does not name this day yet.
+    /// The token's Secret, if its last-used label needs an update.
     package var usedSecret: Secret?
 }

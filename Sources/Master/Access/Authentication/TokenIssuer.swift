@@ -21,7 +21,7 @@ package struct TokenIssuer: Sendable {
     package let extendsTokens: Bool
     private let verified = VerifiedTokens()
 
-    /// The lifetime that kubelets request. As in upstream, such tokens are valid for a year unless the operator wants
+    /// The lifetime that kubelets request. As in Kubernetes, such tokens are valid for a year unless the operator wants
     /// it otherwise, and their use causes a warning after this time.
     package static let kubeletSeconds: Int64 = 3607
     package static let extendedSeconds: Int64 = 365 * 24 * 3600
@@ -74,7 +74,8 @@ package struct TokenIssuer: Sendable {
     /// Whether this token was already verified.
     func knows(_ token: String) -> Bool { verified.claims(token) != nil }
 
-    /// The warning for a token that its kubelet should have replaced: the client does not read the file again.
+    /// The warning for a token that the kubelet has already replaced, which means that the client does not reread the
+    /// token file.
     private static func staleness(_ claims: JSON, now: Double) -> [String: String] {
         guard let limit = claims["kubernetes.io", "warnafter"]?.double, now > limit else { return [:] }
         let subject = claims["sub"]?.string ?? ""

@@ -1,5 +1,5 @@
-// Users grant no more than they hold: the author of a Role or a binding must have every permission in it, or the verb
-// `escalate` (`bind`).
+// RBAC's protection against privilege escalation: the author of a role or binding must already hold every permission in
+// it, or have the verb `escalate` (for roles) or `bind` (for bindings).
 import API
 import Objects
 
@@ -23,12 +23,12 @@ package struct Escalation: Sendable {
         }
     }
 
-    /// Everything that a role with an aggregation rule may come to hold.
+    /// All permissions, because a role with an aggregation rule may come to hold any.
     private static let everything = [
         PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]), PolicyRule(verbs: ["*"], urls: ["*"])
     ]
 
-    /// Each change is checked, also one of labels alone: by labels other roles aggregate these rules.
+    /// Checks every change of a role, even of labels alone, because labels make other roles aggregate its rules.
     private func role(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let request = write.attributes
         if isAllowed(write, verb: "escalate", resource: request.resource, name: request.name, reader) { return }
@@ -49,7 +49,7 @@ package struct Escalation: Sendable {
         return comparable(old) == comparable(write.object)
     }
 
-    /// Without what the collector writes, what the server keeps, and what is empty.
+    /// The object without the fields that the garbage collector or the server writes, and without empty ones.
     private static func comparable(_ object: JSON) -> JSON {
         let ignored: Set<String> = [
             "ownerReferences", "finalizers", "selfLink", "managedFields", "resourceVersion", "generation"

@@ -1,12 +1,12 @@
-// The settings of one authorization webhook: which requests it is asked about, how long its answers are kept, and what a
-// failure means. Pure.
+// The settings of one authorization webhook: which requests it is asked about, how long its answers are kept, and what
+// a failure means. No I/O.
 import API
 import CEL
 import Objects
 
 package struct WebhookAuthorizerRules: Sendable {
     package var name: String
-    /// For a question with all its repetitions.
+    /// The timeout of one query, including retries.
     package var timeout = Duration.seconds(30)
     /// How long answers are kept; nil: not at all.
     package var authorizedTTL: Duration? = .seconds(300)

@@ -1,9 +1,9 @@
-// The usage that a write adds to the quotas of its namespace, and the check whether they allow it. Pure: it changes a
-// quota's tree, and the ledger writes it.
+// Computes the usage that a write adds to its namespace's ResourceQuotas, and checks it against their limits. It only
+// modifies the quota object in memory; `QuotaLedger` writes it.
 import API
 import Objects
 
-/// A decided write, as quotas see it.
+/// A planned write, as quotas see it.
 package struct QuotaCharge: Sendable {
     let resource: GroupVersionResource
     package let namespace: String
@@ -86,7 +86,7 @@ package struct QuotaCharge: Sendable {
         "cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"
     ]
 
-    /// When a quota limits processor or memory, each container of a pod must state its requests or limits of them.
+    /// When a quota limits CPU or memory, each container of a pod must state its requests or limits of them.
     private func constrain(_ names: [String], _ quota: JSON) throws(StatusError) {
         let spec = object["spec"] ?? [:]
         let isWhole = ["requests", "limits"].contains { spec["resources", $0]?.object?.isEmpty == false }

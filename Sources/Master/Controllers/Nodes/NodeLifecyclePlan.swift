@@ -1,6 +1,6 @@
-// The life of nodes: silent ones become Unknown, conditions become taints, pods on nodes that turn unready stop being
-// ready. Plans for all nodes at once, since what happens to one depends on the state of its zone. Pure: nodes, their
-// silence, the pace and the time in, changes out.
+// The logic of the node lifecycle controller. It marks silent nodes as Unknown, turns conditions into taints, and marks
+// the pods of unready nodes as not ready. It plans for all nodes at once, because the action on one node depends on the
+// health of its zone. No I/O: the time and the heartbeat ages are arguments.
 
 import API
 
@@ -10,7 +10,7 @@ package struct NodeChanges: Sendable, Hashable {
     package var changes: [Change]
 }
 
-/// The leader's memory of the nodes from round to round. Pure.
+/// The leader's memory of the nodes from round to round. No I/O.
 package struct NodeMemory: Sendable {
     package var pace = EvictionPace()
     /// Nodes that were ready when last looked at.
@@ -96,8 +96,7 @@ package struct NodeLifecyclePlan: Sendable {
             registration($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
         }
         for node in nodes {
-            // Taints first: their update holds only for the version that the cache shows, and the status patch makes a
-            // new one.
+            // Taints come first: their update requires the cached version, which the status patch would change.
             var changes = taint(node, ready: ready(node), &memory.pace)
             let isSilent = silent.contains(node.name)
             if isSilent { changes += markUnknown(node) }
@@ -105,8 +104,8 @@ package struct NodeLifecyclePlan: Sendable {
             if turned {
                 changes.append(.event(node.event("NodeNotReady", "Node \(node.name) status is now: NodeNotReady")))
             }
-            // A kubelet that still reports would set its pods ready again, so they are marked once. Those of a silent
-            // node are marked in each round.
+            // A kubelet that still reports would set its pods ready again, so they are marked only once. Pods of a
+            // silent node are marked in every round.
             if turned || isSilent { changes += markPods(pods(node.name)) }
             if turned || !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
         }
@@ -177,7 +176,8 @@ package struct NodeLifecyclePlan: Sendable {
         return pace.grants(node.name, in: node.zoneKey, now: now, options)
     }
 
-    /// The leading master reports about the programs of masters: the kubelet beside them may be down alone.
+    /// Marks the node's pods as not ready, except those that represent a master's components. The leading master
+    /// reports on these, because the kubelet may be down while the master runs.
     private func markPods(_ pods: [PodView]) -> [Change] {
         pods.filter { $0.readyStatus == "True" && !$0.showsMaster }.flatMap { pod -> [Change] in
             let condition: JSON = [

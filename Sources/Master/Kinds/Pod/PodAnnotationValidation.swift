@@ -1,5 +1,5 @@
-// Annotations of pods and templates that the server interprets, and the security profiles in old annotations: these
-// must be the same as in the fields that replaced them.
+// Validates the annotations that the server interprets on pods and templates. A security profile in a deprecated
+// annotation must match the field that replaced it.
 import API
 import Objects
 
@@ -28,7 +28,7 @@ package enum PodAnnotationValidation {
     }
 
     private static func isCost(_ text: String) -> Bool {
-        // Upstream takes no plus sign and no zero in front.
+        // Kubernetes accepts no plus sign and no leading zero.
         Int32(text) != nil && text.first != "+" && (text == "0" || text.first != "0")
     }
 

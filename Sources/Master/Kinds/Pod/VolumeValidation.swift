@@ -1,5 +1,5 @@
-// The volumes of a pod: unique names, exactly one source each, and the required members of each source. Projected
-// volumes, claims and storage systems stand in files of their own.
+// Validation of a pod's volumes: unique names, exactly one source each, and the required fields of each source.
+// Projected volumes, claims and storage systems have their own files.
 import API
 import Objects
 
@@ -48,7 +48,7 @@ struct VolumeValidation {
         if given.isEmpty { issues.required(path, "must specify a volume type") }
         for (i, source) in given.enumerated() {
             if i > 0 {
-                // Two names in upstream's answers differ from the fields'.
+                // Two names in Kubernetes' error messages differ from the field names.
                 let shown = ["cephfs": "cephFS", "downwardAPI": "downwarAPI"][source] ?? source
                 issues.forbidden(path[shown], "may not specify more than 1 volume type")
             } else {

@@ -1,5 +1,5 @@
-// The operating system that a pod names, the security settings that it then may not have, and the options that only
-// Windows knows. Manifests for mixed clusters carry them; a Linux cluster checks them all the same.
+// Validation of `spec.os`, of the security settings that each OS forbids, and of Windows-only options. Tern has no
+// Windows nodes, but validates these fields because manifests for mixed clusters contain them.
 import API
 import Objects
 
@@ -13,7 +13,7 @@ enum WindowsValidation {
         "appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem", "privileged",
         "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup"
     ]
-    /// They stand in the spec and not in its context.
+    /// These fields are in the spec itself, not in its security context.
     private static let ofSpec: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
 
     /// `spec.os`

@@ -1,4 +1,4 @@
-// EndpointSlices: addresses of one family, with their nodes, zones and traffic hints.
+// Validation of EndpointSlices: addresses of one IP family, with their nodes, zones and traffic hints.
 import API
 import Objects
 
@@ -145,13 +145,13 @@ struct EndpointSliceKind: StoredKind {
         return list
     }
 
-    /// Labels say which service it belongs to: they count too.
+    /// A change of labels raises the generation too, because they say which Service the slice belongs to.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
         let members = ["addressType", "endpoints", "ports"]
         return members.contains { new[$0] != old[$0] } || new.labels != old.labels
     }
 
-    /// Endpoints that stay as they were are not judged again: older rules let them in.
+    /// Unchanged endpoints are not validated again, because older rules may have accepted them.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         frame(new, &issues)
         if new["endpoints"] != old["endpoints"] { endpoints(new, &issues) }

@@ -1,9 +1,9 @@
 // The messages of Kubernetes' KMS v2 API (`k8s.io/kms/apis/v2`), and the stored form of a value whose data key a plugin
-// has encrypted (`EncryptedObject`). Pure; bounded as upstream.
+// has encrypted (`EncryptedObject`). Pure; bounded as in Kubernetes.
 import Objects
 import Protobuf
 
-/// A data key as the plugin encrypted it. It stands in each value.
+/// A data key as encrypted by the plugin. It is stored with each value.
 struct WrappedKey: Hashable, Sendable {
     /// How the data key encrypts.
     enum Use: Int, Sendable {

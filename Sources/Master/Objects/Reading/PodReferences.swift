@@ -1,4 +1,5 @@
-// The objects that a pod's spec names. The kubelet that runs the pod may read them; a mirror pod may name none. Pure.
+// Lists the API objects that a pod's spec references. The kubelet that runs the pod may read them, and a mirror pod may
+// reference none. No I/O.
 import API
 
 /// Names of secrets, config maps, claims for volumes and devices, and the account of one pod.
@@ -75,8 +76,8 @@ package enum PodNeeds {
         "clusterTrustBundle": "clustertrustbundles", "podCertificate": "podcertificates"
     ]
 
-    /// Upstream's words for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind of
-    /// volume counts as a reference.
+    /// Kubernetes' message for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind
+    /// of volume counts as a reference.
     package static func first(of pod: JSON) -> String? {
         let references = PodReferences(pod)
         if !references.account.isEmpty { return "serviceaccounts" }

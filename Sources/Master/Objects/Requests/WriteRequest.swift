@@ -1,4 +1,5 @@
-// A write on its way to the store. Kinds and admission change it and add to its transaction; they never write themselves.
+// A pending write, as admission plugins and kinds see it. They modify the object and add to its transaction, but never
+// write to the store themselves.
 import API
 import KVCore
 
@@ -58,8 +59,8 @@ extension WriteRequest {
         return attributes.name.isEmpty ? old?.name ?? "" : attributes.name
     }
 
-    /// The object's name in refusals. Where the server made the name, this is the client's prefix, so that a controller
-    /// that tries again and again records one event and not many.
+    /// The object's name in error messages. For a generated name this is the prefix, so that a controller's repeated
+    /// failures become one event.
     private var shownName: String {
         if hasMadeName { return object["metadata", "generateName"]?.string ?? "" }
         let name = objectName

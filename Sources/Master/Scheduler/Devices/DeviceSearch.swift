@@ -1,6 +1,5 @@
-// Finds devices on one node for a pod's claims: tries one device after the other for each request, and goes back when a
-// later request finds none. The first solution counts, so the order of pools, slices and devices is the order of
-// preference. It tries combinations, never the same devices in another order.
+// Finds devices for a pod's claims on one node, by backtracking search. The first solution wins, so the order of pools,
+// slices and devices is the order of preference. It tries combinations, not permutations.
 
 import API
 import CEL
@@ -16,13 +15,13 @@ struct DeviceChoice: Sendable {
 }
 
 struct DeviceSearch {
-    /// Upstream's limit for the devices of one claim.
+    /// Kubernetes' limit for the devices of one claim.
     static let devicesMax = 32
 
     private enum Outcome {
         case found
         case none
-        /// Every way on would give a claim more devices than it can have.
+        /// Every remaining option would give a claim more devices than it may have.
         case tooMany
     }
 
@@ -188,7 +187,7 @@ extension DeviceSearch {
         if already >= plan.count { return try serve(claim: claim, request: request + 1) }
         if choices[claim].count + plan.count - already > Self.devicesMax { return .tooMany }
         if let all = plan.all {
-            // Each way to serve the requests before this one leads here.
+            // Every solution for the preceding requests reaches this point.
             try memo.spend(1, on: node.name)
             guard take(all[already], plan, claim) else { return .none }
             let outcome = try choose(plan, claim, request, already: already + 1, from: 0)

@@ -1,10 +1,9 @@
-// Required pod affinity and anti-affinity, counted once for a pod over all nodes; a node then needs a few lookups. A
-// what-if changes the counts by one pod.
+// The filter for required pod affinity and anti-affinity. Matching pods are counted once per decision over all nodes,
+// so checking a node takes a few lookups. Preemption can adjust the counts to simulate adding or removing a pod.
 
 import API
 
-/// How many pods that attract or repel one pod stand in each domain. A domain is a label of nodes and one of its
-/// values.
+/// The number of pods in each topology domain that attract or repel one pod. A domain is one value of a node label.
 package struct AffinityCounts: Sendable {
     /// By the value of one label.
     private typealias Counts = [String: Int]
@@ -12,13 +11,13 @@ package struct AffinityCounts: Sendable {
     private let antiTerms: [PodTerm]
     /// For each affinity term: pods that match all of them.
     private var wanted: [Counts]
-    /// Pods that match all affinity terms and stand in a domain.
+    /// Pods that match all affinity terms and are in a domain.
     private var attracting = 0
     /// For each anti-affinity term: pods that match it.
     private var unwanted: [Counts]
     /// By label: pods whose own anti-affinity matches this pod.
     private var forbidden: [String: Counts] = [:]
-    /// The pod matches its own terms: the first of a group that wants to be together may go anywhere.
+    /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
     private let matchesItself: Bool
 
     init(_ pod: SchedulingPod, _ snapshot: Snapshot) {

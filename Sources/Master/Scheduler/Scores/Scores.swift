@@ -1,5 +1,5 @@
-// The scores: among the nodes that may take a pod, which is best? Each plugin gives 0...100 a node, weighted as
-// upstream. Pure; ties are broken by the caller's random numbers.
+// Scores the feasible nodes for a pod. Each plugin gives a node 0 to 100 points, weighted as in kube-scheduler. The
+// caller breaks ties randomly. No I/O.
 
 import API
 
@@ -32,7 +32,7 @@ struct Scores {
         return total
     }
 
-    /// Least allocated and balance, one each.
+    /// The plugins LeastAllocated and BalancedAllocation, each with weight 1.
     private func resources() -> [Int64] {
         let cpu = pod.scoredCPU
         let memory = pod.scoredMemory
@@ -59,7 +59,7 @@ struct Scores {
         used > room ? 0 : (room &- used) &* 100 / room
     }
 
-    /// How much the pod evens out the use of processor and memory: 75 when it changes nothing.
+    /// How much the pod evens out the use of CPU and memory: 75 when it changes nothing.
     private func balance(_ room: NodeRoom) -> Int64 {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
@@ -91,8 +91,8 @@ struct Scores {
             })
     }
 
-    /// Images that the node has already: big ones count, very big ones not more. An image that few nodes have counts
-    /// less, so that not all pods follow the first.
+    /// Scores the images that a node already has, by size up to a cap. An image that few nodes have counts less, so
+    /// that pods do not all follow the first one.
     private func images() -> [Int64]? {
         let low: Int64 = 23 << 20
         let high = (1000 << 20) * Int64(max(1, pod.images.count))

@@ -1,5 +1,5 @@
-// How a client reaches a server whose name does not lead to it: by a given address, directly or through a relay that
-// opens tunnels. The server's name stays in the Host header and in the check of its certificate.
+// Tells the HTTP client to connect to a given address instead of resolving the server's name, directly or through a
+// CONNECT relay. The name is still used in the Host header and for certificate verification.
 import NIOCore
 import NetPKI
 
@@ -24,7 +24,7 @@ package struct HTTPRoute: Sendable, Hashable {
 package struct HTTPRelay: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// The authority of the relay's certificate, and the identity that the relay demands; nil: an HTTP proxy.
+    /// The CA of the relay's certificate, and the identity that the relay demands; nil: an HTTP proxy.
     package var tls: ClientTLS?
     /// The value of `Proxy-Authorization`.
     package var authorization: String?

@@ -1,5 +1,5 @@
-// Asks the node's credential plugins (those of cloud registries, for one) who may pull an image. An answer serves as
-// long as the plugin says, for the image, its registry, or everything.
+// Runs the node's image credential plugins, such as those of cloud registries. A response is cached for the duration
+// and scope (image, registry or global) that the plugin specifies.
 import API
 import Logging
 import NodeHost
@@ -35,7 +35,7 @@ package final class CredentialPlugins: Sendable {
     /// The credentials that plugins have for an image, registry by registry. A plugin that fails gives none: the pull
     /// shows whether they were needed.
     package func servers(for name: String) async -> [JSON] {
-        // As upstream: `nginx:1` is `docker.io/library/nginx`, so that a plugin finds the registry in every name.
+        // As in Kubernetes: `nginx:1` is `docker.io/library/nginx`, so that a plugin finds the registry in every name.
         let image = ImageName.repository(name)
         var found: [JSON] = []
         for plugin in plugins where plugin.patterns.contains(where: { RegistryKeyring.matches($0, image) }) {

@@ -1,5 +1,5 @@
-// Remembers, across restarts, which images this kubelet pulled itself, and which pods may use them: only those images
-// may ever be removed to make room. One file an image in `<root>/pulled-images`; one from an earlier version is empty.
+// Records on disk which images this kubelet pulled, and which pods may use them. Only these images may be
+// garbage-collected. There is one file per image in `<root>/pulled-images`; files from earlier versions are empty.
 import API
 import Pods
 import System
@@ -23,7 +23,7 @@ package struct PulledImages: Sendable {
 
     package func add(_ id: String, _ access: ImageAccess = .open) throws(FileError) {
         try Files.makeDirectory(directory, isDurable: true)
-        // An empty file, as a power cut could leave it, would open the image to every pod.
+        // An empty file, as a power cut could leave, would make the image available to every pod.
         try Files.write(access.json.serialized(), to: path(id), mode: 0o600, isDurable: true)
     }
 
@@ -62,7 +62,7 @@ package struct PulledImages: Sendable {
         try Files.remove(note)
     }
 
-    /// Pulls that an earlier kubelet began and did not see the end of.
+    /// Pulls that a previous kubelet process began and did not see the end of.
     package func interrupted() throws(FileError) -> [(note: String, name: String)] {
         guard Files.isDirectory(begun) else { return [] }
         var found: [(note: String, name: String)] = []

@@ -1,5 +1,6 @@
-// The one loop that owns the node's pods: it drains a mailbox, feeds NodePods, and starts what NodePods decides.
-// Effects run as tasks and answer into the mailbox; nothing else touches the state. It never waits for an effect.
+// The kubelet's main loop, which alone owns the state of the node's pods. It drains a mailbox, feeds the messages to
+// `NodePods`, and starts the actions that it returns. Actions run as tasks and post their results to the mailbox; the
+// loop never waits for one.
 import API
 import CRI
 import Logging
@@ -10,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far above what pods, probes and relists can have under way together.
+    /// Far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
@@ -66,14 +67,14 @@ package final class KubeletLoop: Sendable {
     package var counts: KubeletFigures { figures.withLock { $0 } }
 
     package func tell(_ news: PodNews) { post.yield(.news(news)) }
-    /// Looks at the runtime now instead of at the next second.
+    /// Polls the runtime now instead of at the next second.
     package func look() { post.yield(.look) }
     /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
     /// Sets the node's conditions of pressure, for which new pods are refused.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
 
-    /// The machine shuts down: new pods are refused. Or it does not, after all.
+    /// Sets whether the machine is shutting down. While it is, new pods are rejected.
     package func tell(isShuttingDown: Bool) {
         isEnding.store(isShuttingDown, ordering: .relaxed)
         post.yield(.shutdown(isShuttingDown))
@@ -146,7 +147,7 @@ package final class KubeletLoop: Sendable {
         }
     }
 
-    /// A file that cannot be read costs only what it tells.
+    /// An unreadable file loses only its own record.
     private func rememberedAllocations() -> [String: PodAllocation] {
         @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {

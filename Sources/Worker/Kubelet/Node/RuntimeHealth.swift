@@ -1,13 +1,13 @@
-// Whether the runtime lets the node count as ready. A value: what was seen and when goes in, the problem in upstream's
-// words comes out. A runtime that is silent for a moment (it is being restarted or updated) does not make the node
-// unready, since its pods live on; what the runtime itself says is wrong counts at once.
+// Decides from the container runtime's health whether the node is ready. A short outage, such as a restart of the
+// runtime, does not make the node unready, because its pods keep running. A problem that the runtime itself reports
+// counts at once. No I/O: the time is an argument.
 import CRI
 import Pods
 
 package struct RuntimeHealth: Sendable {
-    /// Silence of the runtime after which the node is not ready, as upstream.
+    /// Silence of the runtime after which the node is not ready, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
-    /// The same for the look at all pods.
+    /// The same limit for the poll of all pods.
     static let lookSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
@@ -18,7 +18,7 @@ package struct RuntimeHealth: Sendable {
     /// The conditions that count. Runtimes also report others, for example about deprecated settings.
     private static let required: Set<String> = ["RuntimeReady", "NetworkReady"]
 
-    /// Takes the conditions that the runtime reported, and why it can have no control groups for pods.
+    /// Takes the conditions that the runtime reported, and why it can have no cgroups for pods.
     package mutating func answered(
         _ conditions: [RuntimeCondition], groupProblem: String? = nil, now: Nanoseconds
     ) {
@@ -34,7 +34,7 @@ package struct RuntimeHealth: Sendable {
         }
     }
 
-    /// False until the runtime and the look at all pods have answered for the first time.
+    /// False until the runtime and the poll of all pods have each succeeded once.
     package func isKnown(lookedAt: Nanoseconds?) -> Bool { answeredAt != nil && lookedAt != nil }
 
     /// Why the node is not ready; nil when it is. `lookedAt`: when all pods were last seen.

@@ -1,5 +1,4 @@
-// `/healthz` for programs of this machine, which ask without credentials whether the kubelet works: 127.0.0.1:10248 of
-// every Kubernetes node.
+// The kubelet's unauthenticated health endpoint, `/healthz` on 127.0.0.1:10248, as on every Kubernetes node.
 import Logging
 import NIOCore
 import NetHTTP
@@ -8,7 +7,7 @@ import System
 
 struct HealthPort: Sendable {
     let port: Int
-    /// When the kubelet last looked at all pods; nil: not yet.
+    /// When the kubelet last polled all pods; nil before the first time.
     let lookedAt: @Sendable () -> Nanoseconds?
 
     /// nil when the port is taken: that is reported, and the kubelet does without it.

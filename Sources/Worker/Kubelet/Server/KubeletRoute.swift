@@ -1,5 +1,5 @@
-// The kubelet's endpoint that a request means, and the rights that it needs: subresources of `nodes`. Pure. All rights
-// are defined in this one place. An unknown path must never lead to an endpoint.
+// Maps a request path to a kubelet endpoint and to the permissions that it needs (subresources of `nodes`). All of the
+// kubelet's permissions are defined here. An unknown path never reaches an endpoint. No I/O.
 import NetHTTP
 
 package enum KubeletRoute: Sendable, Equatable {
@@ -58,7 +58,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// `/exec/{namespace}/{pod}/{container}`, where a uid may stand before the container.
+    /// `/exec/{namespace}/{pod}/{container}`, where a uid may be before the container.
     private static func container(_ parts: [String]) -> KubeletRoute? {
         if parts.first == "portForward", parts.count == 3 || parts.count == 4 {
             return .portForward(namespace: parts[1], pod: parts[2])
@@ -89,8 +89,8 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a container
-    /// needs `create` as well.
+    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a
+    /// container needs `create` as well.
     package func verbs(_ method: String) -> [String] {
         let verb = Self.verb(method)
         return switch self {

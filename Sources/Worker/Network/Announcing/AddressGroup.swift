@@ -1,6 +1,7 @@
-// Which worker of a network answers for each address of a load balancer. Every worker tells in beacons what it can
-// serve, and all apply the same rule to the same beacons: the highest of those that can serve an address has it. No
-// master takes part. Pure: time is an argument, and the caller sends what `advance` returns.
+// Elects the worker that announces each load balancer address on a network. Every worker broadcasts beacons with the
+// addresses that it can serve. All apply the same rule to them: of the workers that can serve an address, the one with
+// the highest hash announces it. Masters take no part. No I/O: the time is an argument, and the caller sends the frames
+// that `advance` returns.
 import API
 
 /// The workers on one network, as one of them sees them.
@@ -8,7 +9,8 @@ package struct AddressGroup: Sendable {
     package static let beaconMilliseconds: Int64 = 150
     /// A worker is given up after so long without a beacon.
     package static let silenceMilliseconds: Int64 = 600
-    /// A lower worker that goes on holding an address for so long does not hear this one: it keeps the address.
+    /// A lower-ranked worker that keeps announcing an address for this long cannot hear this one, so it is left the
+    /// address.
     package static let deafMilliseconds: Int64 = 1000
     /// How often a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
@@ -53,7 +55,7 @@ package struct AddressGroup: Sendable {
     /// The families of which the others know addresses that this worker can serve.
     private var told: Set<IPFamily> = []
 
-    /// Listens first: a worker that knows no others would take every address away from them.
+    /// Listens first: a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
         listensUntil = now + Self.silenceMilliseconds
@@ -82,7 +84,7 @@ package struct AddressGroup: Sendable {
         peers[source] = peer.entries.isEmpty ? nil : peer
     }
 
-    /// Another worker has or had the address: machines of the network may have learned its link.
+    /// Another worker has or had the address, so other machines may have cached its MAC.
     private mutating func announceAgain(_ address: IPAddress) {
         guard held[address] != nil else { return }
         held[address] = Self.announcementsMax
@@ -95,8 +97,8 @@ package struct AddressGroup: Sendable {
         return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
     }
 
-    /// Everything that was received must have been heard before: a worker that was held up would else give up others
-    /// whose beacons wait.
+    /// Process all received beacons before calling this. Otherwise a worker that was stalled would declare others dead
+    /// whose beacons are still queued.
     package mutating func advance(now: Int64) -> Ready {
         var ready = Ready()
         for (source, peer) in peers where now - peer.heard >= Self.silenceMilliseconds {
@@ -164,8 +166,7 @@ extension AddressGroup {
         return now - since < Self.deafMilliseconds
     }
 
-    /// Spreads the addresses over the workers. When one comes or goes, only its own addresses move (rendezvous
-    /// hashing).
+    /// Ranks a worker for an address (rendezvous hashing). When a worker joins or leaves, only its own addresses move.
     private static func rank(
         _ address: IPAddress, _ link: LinkAddress, isPreferred: Bool
     ) -> (Int, UInt64, LinkAddress) {

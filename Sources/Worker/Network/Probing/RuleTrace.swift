@@ -1,5 +1,5 @@
-// Hears from the kernel which chains of nftables a packet passes and which one drops it. Chains of iptables, ufw and
-// firewalld are among them; only tables of the old kind (`iptables-legacy`) are not, and drop a packet without a word.
+// Reads the kernel's nftables trace, to see which chains a packet passes and which one drops it. That covers iptables,
+// ufw and firewalld too, but not `iptables-legacy`, whose drops are invisible.
 import CLinux
 import Glibc
 
@@ -64,12 +64,13 @@ package final class RuleTrace {
     package init() throws(NetlinkError) {
         descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard descriptor >= 0 else { throw NetlinkError(request: "netfilter socket", errno: errno) }
-        // Each rule that counts or logs the packet is a step, and the kernel tells all of them while the packet is sent.
+        // Each rule that counts or logs the packet is a step, and the kernel tells all of them while the packet is
+        // sent.
         var room = Self.roomBytes
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
         var group = Int32(NFNLGRP_NFTRACE.rawValue)
         let solNetlink: Int32 = 270
-        // A socket without a number takes the kernel's messages for its own, and drops them.
+        // An unbound socket would mistake the kernel's messages for its own, and drop them.
         var place = sockaddr_nl()
         place.nl_family = sa_family_t(AF_NETLINK)
         let isBound = withUnsafePointer(to: &place) {

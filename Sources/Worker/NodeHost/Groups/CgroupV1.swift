@@ -1,4 +1,4 @@
-// cgroup version 1: one hierarchy a controller, every group made in each of them.
+// The file layout of cgroup v1: one hierarchy per controller, with every cgroup created in each of them.
 import CRI
 import System
 
@@ -14,7 +14,7 @@ struct CgroupV1: CgroupLayout {
 
     func processes(_ group: String) -> String { "\(mount)/cpuacct\(group)" }
 
-    /// A new group of cpuset has no processors until it is told which.
+    /// A new group of cpuset has no CPUs until it is told which.
     func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
         guard directory.hasPrefix("\(mount)/cpuset/") else { return [] }
         var values: [(String, String)] = []

@@ -1,5 +1,5 @@
-// A group's limits as properties of a slice, systemd's unit for a group of units. Pure. Names and values are those of
-// systemd.resource-control(5); version 1 of the kernel's interface has other ones for processor and memory.
+// Translates cgroup limits into the properties of a systemd slice, with the names and values of
+// systemd.resource-control(5). cgroup v1 uses different properties for CPU and memory. No I/O.
 import CRI
 import Pods
 
@@ -14,7 +14,7 @@ package struct UnitProperty: Sendable, Equatable {
 }
 
 package enum SliceProperties {
-    /// systemd keeps a quota as whole hundredths of a processor.
+    /// systemd keeps a quota as whole hundredths of a CPU.
     private static let quotaStep: Int64 = 10_000
     private static let microseconds: Int64 = 1_000_000
 
@@ -50,7 +50,7 @@ package enum SliceProperties {
         return properties
     }
 
-    /// Microseconds of processor time in each second, rounded up, so that the containers inside get theirs; -1: any.
+    /// Microseconds of CPU time in each second, rounded up, so that the containers inside get theirs; -1: any.
     private static func quota(_ resources: ContainerResources) -> Int64 {
         guard resources.cpuQuota > 0 else { return -1 }
         let period = resources.cpuPeriod > 0 ? resources.cpuPeriod : Resources.cpuPeriodMicroseconds

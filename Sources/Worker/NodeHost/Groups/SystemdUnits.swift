@@ -1,5 +1,5 @@
-// Units of systemd, made, changed and ended over D-Bus. Each call waits until systemd's job is over, with a time limit:
-// make them on threads that may wait. It must never touch a unit that the caller did not name.
+// Starts, changes and stops systemd units over D-Bus. Each call blocks until systemd's job has finished or timed out,
+// so use a thread that may block.
 import Pods
 import System
 
@@ -76,7 +76,7 @@ package struct SystemdUnits: Sendable {
     private func run(_ member: String, _ unit: String, _ arguments: [BusValue]) throws {
         let (connection, isBus) = try connect()
         if isBus {
-            // The bus sees to it that the signal is systemd's.
+            // The bus guarantees that the signal comes from systemd.
             _ = try connection.callBus(
                 "AddMatch",
                 .string(

@@ -1,5 +1,4 @@
-// How long the kubelet's own work takes and how often it happens, under upstream's names: each part notes what it did
-// here.
+// Histograms and counters of the kubelet's own operations, with Kubernetes' metric names.
 import NetHTTP
 import Pods
 import Synchronization
@@ -89,7 +88,7 @@ package final class KubeletTimes: Sendable {
         }
     }
 
-    /// Upstream's names of volume plugins.
+    /// Kubernetes' names of volume plugins.
     private static func plugin(_ kind: String) -> String {
         "kubernetes.io/" + (["emptyDir": "empty-dir", "hostPath": "host-path"][kind] ?? kind.lowercased())
     }

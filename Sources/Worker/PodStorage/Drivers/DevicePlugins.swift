@@ -85,7 +85,7 @@ package final class DevicePlugins: Sendable {
         try add(Plugin(channel: channel, options: registration.options), for: resource)
     }
 
-    /// Takes in a plugin whose socket stands below `plugins_registry`. Its name is that of its resource. Such a
+    /// Takes in a plugin whose socket is below `plugins_registry`. Its name is that of its resource. Such a
     /// plugin does not register again by itself: `onLoss` is called when its list ends.
     func register(_ info: PluginInfo, socket: String, onLoss: @escaping @Sendable () -> Void) async throws {
         try Self.check(info.name, versions: info.versions)
@@ -173,7 +173,7 @@ package final class DevicePlugins: Sendable {
 
     // MARK: pods
 
-    /// Reads the devices that an earlier kubelet gave to these pods.
+    /// Reads the devices that a previous kubelet process gave to these pods.
     package func restore(_ pods: [String]) throws {
         let names = directory + "/tern-resources"
         for name in Files.exists(names) ? try Files.text(names).split(separator: "\n") : [] {
@@ -237,7 +237,7 @@ package final class DevicePlugins: Sendable {
         guard all.count >= wish.count, let plugin else {
             throw DeviceShortage(resource: wish.resource, wanted: wish.count, available: all.count)
         }
-        // Where the right nodes have enough, the plugin chooses among theirs only.
+        // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
         let available = order.near.count >= wish.count ? order.near : all
         let must = Array(free.reused.filter(available.contains).prefix(wish.count))
         var ids = Array(available.prefix(wish.count))

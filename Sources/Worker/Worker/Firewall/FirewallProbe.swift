@@ -1,11 +1,11 @@
-// Sends packets as pods do, and asks the kernel which chain drops them. What a rule set does to a packet is not read from
-// its rules: they jump, count, look up sets, and belong to programs with formats of their own. No packet leaves the
-// machine: the last chain of all, our own, drops those that every firewall has let pass.
+// Tests the firewall by sending packets as a pod would, and tracing which chain drops them. Parsing the rules would not
+// work: they jump, use sets, and come from programs with their own formats. No probe leaves the machine, because a
+// final chain of ours drops those that every firewall has accepted.
 import API
 import Network
 import Proxy
 
-/// The ways of pods' packets that a firewall can close.
+/// The directions of pod traffic that a firewall can block.
 package enum PodWay: Hashable, Sendable, CaseIterable {
     /// To the node itself, which answers for DNS and the API.
     case toNode
@@ -59,8 +59,8 @@ struct FirewallProbe {
         return try result.get()
     }
 
-    /// A machine forwards packets only once its worker runs, or the operator wants it to. In IPv4 the link's own setting
-    /// is enough; in IPv6 the machine's counts, which changes its routes.
+    /// A machine forwards packets only once its worker runs, or the operator wants it to. In IPv4 the link's own
+    /// setting is enough; in IPv6 the machine's counts, which changes its routes.
     private func forward() throws {
         guard family == .v4 else {
             guard KernelSetting("net/ipv6/conf/all/forwarding").value != 0 else {
@@ -137,11 +137,11 @@ struct FirewallProbe {
             throw WorkerError("a packet was lost, and no rule dropped it")
         }
         if last.place.table == table { return nil }
-        // The rule that drops may stand in a chain to which the base chain jumps.
+        // The rule that drops may be in a chain to which the base chain jumps.
         guard !last.place.table.hasPrefix("tern-"),
             let chain = steps.compactMap({ step in base.first { $0.place == step.place } }).last
         else { throw WorkerError("\(last.place.table) \(last.place.chain) dropped a packet") }
-        // Many rules refuse addresses for documentation where packets arrive: that says nothing of other addresses.
+        // Many rule sets drop documentation addresses on ingress, which says nothing about other addresses.
         return way == .toPods && chain.hook == 0 ? nil : FirewallDrop(way, chain.place)
     }
 }

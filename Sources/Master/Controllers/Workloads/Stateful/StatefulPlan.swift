@@ -1,6 +1,6 @@
-// Stateful sets: pods with a number each, which keeps their name and their storage. In order (one after the other, each
-// ready before the next) or in parallel. Pure: the set, its pods, revisions and claims and the time in, changes out.
-// The cost grows with the pods there are, not with the number that is asked for.
+// The StatefulSet controller's logic. Each pod has an ordinal, which gives it a stable name and storage. Pods start in
+// order, each ready before the next, or in parallel. The cost depends on the existing pods, not on the requested
+// number. No I/O: the time is an argument.
 
 import API
 
@@ -195,7 +195,7 @@ package struct StatefulPlan: Sendable {
             return true
         }
         guard let last = condemned.last else { return true }
-        // A pod that is not up holds the others back, unless it is the one to go.
+        // A pod that is not ready blocks the others, unless it is the one to be deleted.
         let firstDown = condemned.first { !isAvailable($0.pod) }
         if last.pod.isBeingDeleted { return false }
         if isAvailable(last.pod) && isReady(last.pod) || firstDown?.ordinal == last.ordinal { delete(last) }
