@@ -38,6 +38,33 @@ struct KubeletVolumeOwnerTests {
         }
     }
 
+    @Test func `a volume in memory has the smallest of its sizeLimit, the pod's limit and the node's memory`()
+        async throws
+    {
+        let rows: [(limits: [String?], sizeLimit: String?, mebibytes: Int64)] = [
+            (["64Mi"], nil, 64), (["64Mi"], "1Gi", 64), (["64Mi"], "8Mi", 8), (["64Mi"], "0", 64),
+            (["64Mi", "32Mi"], nil, 96), (["64Mi", nil], nil, 512), ([nil], "1Gi", 512), (["1Gi"], nil, 512)
+        ]
+        var facts = PodFacts()
+        facts.allocatableMemoryBytes = 512 << 20
+        for row in rows {
+            let containers = row.limits.enumerated().map { index, limit -> JSON in
+                var container: JSON = ["name": .string("c\(index)"), "image": "img"]
+                if let limit { container["resources"] = ["limits": ["memory": .string(limit)]] }
+                return container
+            }
+            var empty: JSON = ["medium": "Memory"]
+            if let size = row.sizeLimit { empty["sizeLimit"] = .string(size) }
+            let pod = testPod(["containers": .array(containers), "volumes": [["name": "m", "emptyDir": empty]]])
+            try await ExecutorBench.with { bench in
+                let ready = try await bench.executor.volumes.prepare(pod, facts)
+                var found = statvfs()
+                try #require(statvfs(ready["m"]?.path ?? "", &found) == 0)
+                #expect(Int64(found.f_blocks * found.f_frsize) == row.mebibytes << 20, "\(row)")
+            }
+        }
+    }
+
     @Test func `a directory made for a subPath has the access rights of its volume`() async throws {
         try await ExecutorBench.with { bench in
             let ready = try await prepared(bench, [["name": "data", "emptyDir": [:]]])
