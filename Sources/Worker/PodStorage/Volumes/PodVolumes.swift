@@ -66,7 +66,9 @@ package struct PodVolumes: Sendable {
 
     private func prepare(_ volume: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts) async throws -> ReadyVolume {
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
-        if let empty = volume["emptyDir"] { return ReadyVolume(path: try emptyDirectory(empty, name, pod, group)) }
+        if let empty = volume["emptyDir"] {
+            return ReadyVolume(path: try emptyDirectory(empty, name, pod, facts, group))
+        }
         if let host = volume["hostPath"] { return ReadyVolume(path: try await Self.checked(host), isOwn: false) }
         if let share = volume["nfs"] { return try await shared(share, name, pod.uid) }
         if let drivers, volume["csi"] != nil {
@@ -122,7 +124,9 @@ package struct PodVolumes: Sendable {
         return problems
     }
 
-    private func emptyDirectory(_ empty: JSON, _ name: String, _ pod: JSON, _ group: gid_t?) throws -> String {
+    private func emptyDirectory(
+        _ empty: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?
+    ) throws -> String {
         let path = directory(pod.uid, "empty-dir", name)
         let mode: mode_t = group == nil ? 0o777 : 0o2777
         let medium = empty["medium"]?.string ?? ""
@@ -140,8 +144,7 @@ package struct PodVolumes: Sendable {
             if !Files.isMountPoint(path) {
                 // Sticky, as upstream: the pod's users must not remove each other's files.
                 let mode = mode | 0o1000
-                let size = Amount.units(empty["sizeLimit"]).flatMap { $0 > 0 ? $0 : nil }
-                try Files.mountTmpfs(at: path, sizeBytes: size, mode: mode, group: group)
+                try Files.mountTmpfs(at: path, sizeBytes: Self.memoryBytes(empty, pod, facts), mode: mode, group: group)
             }
             return path
         }
@@ -155,6 +158,12 @@ package struct PodVolumes: Sendable {
         try Files.changeMode(new, mode)
         try Files.rename(new, to: path)
         return path
+    }
+
+    /// The size of a volume in memory: no more than the pod may use. nil: no limit is known.
+    private static func memoryBytes(_ empty: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
+        let own = Amount.units(empty["sizeLimit"]) ?? 0
+        return [own, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()
     }
 
     /// The size of the pages of a volume in huge pages: `HugePages-2Mi` names it, `HugePages` means the only one that
