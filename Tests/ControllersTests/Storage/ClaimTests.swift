@@ -132,6 +132,26 @@ struct ClaimTests {
         }
     }
 
+    @Test func `a waiting claim without a class gets a later default class, and a claim with an empty class does not`()
+        async throws
+    {
+        try await withCluster { cluster in
+            let client = cluster.client
+            _ = try await cluster.make(.persistentVolumeClaims, claim("static", "5Gi", storageClass: ""))
+            _ = try await cluster.make(.persistentVolumeClaims, claim("early"))
+            _ = try await cluster.make(.pods, user("p", of: "early"))
+            try await cluster.until("the claim waits") {
+                try await client.list(.events, namespace: "default", ListOptions()).items.contains {
+                    $0["reason"] == "FailedBinding" && $0["involvedObject", "name"] == "early"
+                }
+            }
+            try await Bootstrap(client: client).storageClass()
+            #expect(try await bound(cluster, "early")["spec", "storageClassName"] == "local")
+            _ = try await client.create(.persistentVolumes, namespace: nil, volume("plain", "5Gi"))
+            #expect(try await bound(cluster, "static")["spec", "storageClassName"] == "")
+        }
+    }
+
     @Test func `a pod's ephemeral volume gets a claim that goes with the pod`() async throws {
         try await withCluster { cluster in
             let client = cluster.client
