@@ -29,11 +29,32 @@ package final class StorageCaches: Sendable {
             ["volume:\(attachment["spec", "source", "persistentVolumeName"]?.string ?? "")"]
         }
     }
+
+    /// The name of the default class. Of several the newest counts, then the first by name, as in admission.
+    var defaultClass: String? {
+        func created(_ object: JSON) -> String { object["metadata", "creationTimestamp"]?.string ?? "" }
+        return classes.all.filter(\.isDefaultStorageClass).min { left, right in
+            created(left) == created(right) ? left.name < right.name : created(left) > created(right)
+        }?.name
+    }
 }
 
 extension JSON {
+    private static let classAnnotation = "volume.beta.kubernetes.io/storage-class"
+
     /// The class of a claim or volume; "": none.
     var storageClassName: String {
-        annotations["volume.beta.kubernetes.io/storage-class"] ?? self["spec", "storageClassName"]?.string ?? ""
+        annotations[Self.classAnnotation] ?? self["spec", "storageClassName"]?.string ?? ""
+    }
+
+    /// Whether a claim names a class. The empty name counts: it asks for a volume without a class.
+    var namesStorageClass: Bool {
+        annotations[Self.classAnnotation] != nil || self["spec", "storageClassName"]?.string != nil
+    }
+
+    var isDefaultStorageClass: Bool {
+        ["storageclass.kubernetes.io", "storageclass.beta.kubernetes.io"].contains {
+            annotations["\($0)/is-default-class"] == "true"
+        }
     }
 }

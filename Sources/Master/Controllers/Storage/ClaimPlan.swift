@@ -14,6 +14,8 @@ struct ClaimWorld {
     /// Volumes of the claim's class.
     var candidates: [JSON]
     var storageClass: JSON?
+    /// The name of the cluster's default class.
+    var defaultClass: String?
     /// The node that the scheduler chose for the claim's first pod.
     var node: NodeView?
     /// Nodes that could hold a volume that is not bound to a pod yet.
@@ -43,6 +45,12 @@ enum ClaimPlan {
             return pending(claim) + [.event(claim, "WaitForFirstConsumer", text)]
         }
         if let volume = VolumeMatch.best(for: claim, world.candidates, on: world.node) { return bind(volume, claim) }
+        if !claim.namesStorageClass, let name = world.defaultClass {
+            // The claim is older than the default class (KEP-3333).
+            var changed = claim
+            changed["spec", "storageClassName"] = .string(name)
+            return [.update(.persistentVolumeClaims, changed)]
+        }
         return pending(claim) + ClaimProvision.changes(world)
     }
 

@@ -46,7 +46,7 @@ struct StorageLoops: ControllerArea {
             claim: claim, named: claim["spec", "volumeName"]?.string.flatMap { shelves.volumes.get($0) },
             reserved: shelves.volumes.values("claim:\(claim.namespace)/\(claim.name)"),
             candidates: shelves.volumes.values("class:\(className)"), storageClass: shelves.classes.get(className),
-            node: chosen, nodes: open)
+            defaultClass: shelves.defaultClass, node: chosen, nodes: open)
     }
 
     /// A claim that the cache does not show may be new: only the API server knows that it is gone.
@@ -147,7 +147,11 @@ extension StorageLoops {
             if let new, new["spec", "claimRef"] == nil { wake(new.storageClassName) }
             if new?.isBeingDeleted == true { protection.enqueue("volume:\(key)") }
         }
-        shelves.classes.onChange { [self] key, _, new in if new != nil { wake(key) } }
+        shelves.classes.onChange { [self] key, _, new in
+            guard let new else { return }
+            wake(key)
+            if new.isDefaultStorageClass { wake("") }
+        }
         shelves.attributesClasses.onChange { [protection] key, _, new in
             if new?.isBeingDeleted == true { protection.enqueue("class:\(key)") }
         }
