@@ -6,6 +6,7 @@ import Kubelet
 import Logging
 import NIOCore
 import NIOPosix
+import NetGRPC
 import NodeHost
 import PodStorage
 import Pods
@@ -242,6 +243,46 @@ struct DriverVolumeTests {
             #expect(await preparation.value == .prepared)
             #expect(await life.run(.cleanUp, pod("a")) == .cleaned)
             #expect(bench.client.object(.nodes, "", "n").map(AttachedVolume.inUse) == [])
+            await life.kill()
+        }
+    }
+
+    @Test func `a volume that its driver no longer knows stays in use until the kubelet has unmounted it`() async throws
+    {
+        try await DriverBench.with(["attachRequired": true]) { bench in
+            let key = AttachedVolume.name(driver: FolderDriver.name, handle: "v-1")
+            let name = AttachedVolume.attachment(driver: FolderDriver.name, handle: "v-1", node: "n")
+            bench.client.put(
+                AttachedVolume.attachments, ["metadata": ["name": .string(name)], "status": ["attached": true]])
+            _ = try await bench.client.patch(
+                .nodes, namespace: nil, name: "n", subresource: "status", type: .merge,
+                ["status": ["volumesAttached": AttachedVolume.attachedField([key])]])
+            let life = try await bench.kubelet()
+            let volumes = life.executor.driverVolumes
+            #expect(await life.run(.prepare, pod("a")) == .prepared)
+            try Files.write("kept", to: bench.path("a") + "/file")
+            let mounts = try bench.mounts()
+            try #require(mounts.count == 2)
+            // An open directory keeps its mount busy.
+            let held = mounts.map { open($0, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
+            for status in [GRPCStatus(.internal, "broken"), GRPCStatus(.notFound, "no such volume")] {
+                bench.driver.refuse(status)
+                await #expect(throws: (any Error).self) { try await volumes.release(uid: "a") }
+                #expect(try bench.mounts() == mounts)
+                #expect(volumes.inUse == [key])
+            }
+            close(held[1])
+            // A program that another test starts has a copy of the descriptor for a moment.
+            try await eventually("the pod is cleaned up") { await life.run(.cleanUp, pod("a")) == .cleaned }
+            #expect(try bench.mounts() == [mounts[0]])
+            #expect(volumes.inUse == [key])
+            close(held[0])
+            try await eventually("the volume is unstaged") {
+                await volumes.releaseUnused()
+                return bench.client.object(.nodes, "", "n").map(AttachedVolume.inUse) == []
+            }
+            #expect(try bench.mounts() == [])
+            #expect(try Files.text(bench.root + "/driver/v-1/file") == "kept")
             await life.kill()
         }
     }

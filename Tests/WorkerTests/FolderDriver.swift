@@ -15,6 +15,7 @@ final class FolderDriver: GRPCService {
         var attributes: [String: String] = [:]
         var secrets: [String: String] = [:]
         var isSilent = false
+        var refusal: GRPCStatus?
         var registration = ""
     }
     private let directory: String
@@ -42,6 +43,8 @@ final class FolderDriver: GRPCService {
     var registration: String { state.withLock { $0.registration } }
     /// Publications get no answer any more.
     func fallSilent(_ isSilent: Bool = true) { state.withLock { $0.isSilent = isSilent } }
+    /// Calls about volumes do nothing and end with this status.
+    func refuse(_ status: GRPCStatus) { state.withLock { $0.refusal = status } }
 
     /// Serves the driver, and registers it below `registry`, while `body` runs.
     func serve(registry: String, _ group: any EventLoopGroup, _ body: () async throws -> Void) async throws {
@@ -65,6 +68,8 @@ final class FolderDriver: GRPCService {
         call.onUnary { message in
             do {
                 if let answer = try self.answer(method, Request(message)) { call.reply(answer) }
+            } catch let status as GRPCStatus {
+                call.finish(status)
             } catch { call.finish(GRPCStatus(.internal, "\(error)")) }
         }
     }
@@ -94,6 +99,7 @@ final class FolderDriver: GRPCService {
     private func work(_ method: String, _ request: Request) throws -> Bool {
         let volume = request.texts[1] ?? ""
         state.withLock { $0.log.append("\(method) \(volume)") }
+        if let refusal = state.withLock({ $0.refusal }) { throw refusal }
         switch method {
         case "NodeStageVolume":
             try Files.makeDirectory("\(directory)/\(volume)")
