@@ -28,8 +28,30 @@ struct DriverClient: Sendable {
         build(&request)
         do throws(GRPCStatus) {
             return try await channel.unary("/csi.v1.Node/\(method)", request.bytes, timeout: Self.timeout)
+        } catch { throw Self.failure(error) }
+    }
+
+    private static func failure(_ status: GRPCStatus) -> VolumeError {
+        VolumeError(RuntimeError(code: status.code.rawValue, message: status.message).rpcDescription)
+    }
+
+    /// The answer to a call that takes a volume from a path.
+    enum Release {
+        case done
+        /// NOT_FOUND: the driver has deleted or forgotten the volume, and may have left it mounted.
+        case unknownVolume
+    }
+
+    private func release(_ method: String, _ handle: String, _ path: String) async throws(VolumeError) -> Release {
+        var request = ProtobufWriter()
+        request.string(1, handle)
+        request.string(2, path)
+        do throws(GRPCStatus) {
+            _ = try await channel.unary("/csi.v1.Node/\(method)", request.bytes, timeout: Self.timeout)
+            return .done
         } catch {
-            throw VolumeError(RuntimeError(code: error.code.rawValue, message: error.message).rpcDescription)
+            guard error.code == .notFound else { throw Self.failure(error) }
+            return .unknownVolume
         }
     }
 
@@ -62,11 +84,8 @@ struct DriverClient: Sendable {
         }
     }
 
-    func unstage(_ handle: String, from path: String) async throws(VolumeError) {
-        _ = try await call("NodeUnstageVolume") {
-            $0.string(1, handle)
-            $0.string(2, path)
-        }
+    func unstage(_ handle: String, from path: String) async throws(VolumeError) -> Release {
+        try await release("NodeUnstageVolume", handle, path)
     }
 
     /// Shows a volume to one pod at `target`, which the driver makes. `staging`: nil when it was not staged.
@@ -86,11 +105,8 @@ struct DriverClient: Sendable {
         }
     }
 
-    func unpublish(_ handle: String, from target: String) async throws(VolumeError) {
-        _ = try await call("NodeUnpublishVolume") {
-            $0.string(1, handle)
-            $0.string(2, target)
-        }
+    func unpublish(_ handle: String, from target: String) async throws(VolumeError) -> Release {
+        try await release("NodeUnpublishVolume", handle, target)
     }
 
     /// Grows the file system of a volume that has grown.

@@ -250,7 +250,9 @@ extension DriverVolumes {
             }
             try await turns.pass(record.key) {
                 let driver = try self.registry.driver(record.driver)
-                try await driver.unpublish(record.handle, from: directory + "/mount")
+                if try await driver.unpublish(record.handle, from: directory + "/mount") == .unknownVolume {
+                    try await self.unmountUnknown(record, in: directory)
+                }
                 try DriverFolders.clear(directory)
                 self.state.withLock { $0.ledger.leave(record.key, uid) }
                 await self.unstage(record)
@@ -283,8 +285,10 @@ extension DriverVolumes {
         state.withLock { _ = $0.staged.remove(record.key) }
         do {
             let driver = try registry.driver(record.driver)
-            if driver.abilities.contains(.staging) {
-                try await driver.unstage(record.handle, from: directory + "/globalmount")
+            if driver.abilities.contains(.staging),
+                try await driver.unstage(record.handle, from: directory + "/globalmount") == .unknownVolume
+            {
+                try await unmountUnknown(record, in: directory)
             }
             try DriverFolders.clear(directory)
         } catch {
@@ -294,6 +298,19 @@ extension DriverVolumes {
         }
         state.withLock { $0.ledger.unstage(record.key) }
         if !record.attachment.isEmpty { await tellInUse() }
+    }
+
+    /// Unmounts a volume that its driver no longer knows, since no repetition of the call would. The unmount is not
+    /// lazy: a busy mount is an error, so that the volume stays in use and attached.
+    private func unmountUnknown(_ record: DriverRecord, in directory: String) async throws {
+        try await PatientThread.run("umount", directory) {
+            for path in try Files.mountPoints(below: directory).reversed() {
+                guard umount2(path, Int32(UMOUNT_NOFOLLOW)) == 0 else { throw FileError("umount", path) }
+            }
+        }
+        logger.warning(
+            "a volume is released without its driver, which does not know it",
+            metadata: ["volume": "\(record.handle)", "driver": "\(record.driver)"])
     }
 
     /// The Node's next status says it too: nothing is lost when the API does not answer.
