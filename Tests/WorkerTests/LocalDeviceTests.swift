@@ -89,8 +89,12 @@ struct LocalDeviceTests {
         try await DeviceBench.with { bench in
             let ready = try await bench.prepare("a")
             try Files.write("kept", to: ready.path + "/file")
-            let files = VolumeFiles(objects: ObjectCache(client: bench.client), tokens: TokenSource(client: bench.client))
-            try PodVolumes(rootDirectory: bench.root + "/lib", client: bench.client, files: files).tearDown(uid: "a")
+            let client = bench.client
+            let files = VolumeFiles(
+                objects: ObjectCache(client: client), tokens: TokenSource(client: client),
+                bundles: TrustBundles(client: client),
+                certificates: PodCertificates(client: client, nodeName: "n") { _, _, _ in })
+            try PodVolumes(rootDirectory: bench.root + "/lib", client: client, files: files).tearDown(uid: "a")
             #expect(try bench.mounts() == [])
             let later = try await bench.prepare("b", isReadOnly: true)
             #expect(try Files.text(later.path + "/file") == "kept")

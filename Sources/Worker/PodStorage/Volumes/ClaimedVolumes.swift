@@ -1,6 +1,6 @@
-// Volumes behind claims: of CSI drivers, directories of this machine and of NFS servers. A directory that Tern's
-// provisioner promised is made when the first pod comes; others must be there. Its size is not enforced: a directory
-// can fill its disk.
+// Volumes behind claims: of CSI drivers, directories and block devices of this machine, and of NFS servers. A directory
+// that Tern's provisioner promised is made when the first pod comes; others must be there. Its size is not enforced: a
+// directory can fill its disk.
 import API
 import Glibc
 import NodeHost
@@ -11,6 +11,7 @@ package struct ClaimedVolumes {
     private let client: any ObjectClient
     /// nil: no volumes of CSI drivers.
     private let drivers: DriverVolumes?
+    private let programs: ProgramRunner
     /// Mounts a directory of an NFS server with these options.
     private let mountShare: (JSON, [String]) async throws -> ReadyVolume
     private let uses: LocalVolumeUses
@@ -19,6 +20,7 @@ package struct ClaimedVolumes {
 
     package init(
         rootDirectory: String, client: any ObjectClient, drivers: DriverVolumes? = nil,
+        programs: ProgramRunner = .none,
         mountShare: @escaping (JSON, [String]) async throws -> ReadyVolume = { _, _ in
             throw VolumeError("directories of NFS servers are not supported here")
         }
@@ -26,6 +28,7 @@ package struct ClaimedVolumes {
         self.rootDirectory = rootDirectory
         self.client = client
         self.drivers = drivers
+        self.programs = programs
         self.mountShare = mountShare
         uses = LocalVolumeUses(rootDirectory: rootDirectory)
     }
@@ -60,7 +63,8 @@ package struct ClaimedVolumes {
             ready.isReadOnly = ready.isReadOnly || isReadOnly
             return ready
         }
-        let path = try await path(of: bound, for: pod.uid, group)
+        if bound["spec", "volumeMode"] == "Block" { return try await rawDevice(of: bound, isReadOnly: isReadOnly) }
+        let path = try await path(of: bound, for: pod.uid, group, isReadOnly: isReadOnly)
         if bound["spec", "local"] != nil && !isProvisioned(bound) {
             try await own(path, bound.name, pod, isReadOnly ? nil : group)
         }
@@ -72,10 +76,19 @@ package struct ClaimedVolumes {
         volume.annotations["pv.kubernetes.io/provisioned-by"] == LocalStorage.provisioner
     }
 
-    private func path(of volume: JSON, for uid: String, _ group: gid_t?) async throws -> String {
-        if volume["spec", "volumeMode"] == "Block" {
-            throw VolumeError("raw block volumes are not supported: \(volume.name)")
+    private func rawDevice(of volume: JSON, isReadOnly: Bool) async throws -> ReadyVolume {
+        guard let local = volume["spec", "local", "path"]?.string else {
+            throw VolumeError("a raw block volume must have the type local or csi: \(volume.name)")
         }
+        guard let device = try await LocalDevice.find(local) else {
+            throw VolumeError("\(local) of the raw block volume \(volume.name) is not a block device")
+        }
+        var ready = ReadyVolume(path: device, isReadOnly: isReadOnly, isOwn: false)
+        ready.isDevice = true
+        return ready
+    }
+
+    private func path(of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool) async throws -> String {
         if isProvisioned(volume) {
             let path = try LocalVolumeKeeper.path(volume.name, below: rootDirectory)
             // From now on the directory stays until the pod's containers have ended.
@@ -87,7 +100,13 @@ package struct ClaimedVolumes {
         }
         if let host = volume["spec", "hostPath"] { return try await PodVolumes.checked(host) }
         if let local = volume["spec", "local", "path"] {
-            return try await PodVolumes.checked(["path": local, "type": "Directory"])
+            guard let device = try await LocalDevice.find(local.string ?? "") else {
+                return try await PodVolumes.checked(["path": local, "type": "Directory"])
+            }
+            let path = "\(rootDirectory)/pods/\(uid)/volumes/kubernetes.io~local-device/\(volume.name)"
+            try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
+                .mount(at: path, isReadOnly: isReadOnly)
+            return path
         }
         throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
     }

@@ -75,9 +75,9 @@ package struct PodVolumes: Sendable {
             return try await drivers.mount(DriverVolume(inline: volume, of: pod), for: pod, group: group)
         }
         if let claim = ClaimedVolumes.claimName(volume, of: pod) {
-            let claimed = ClaimedVolumes(rootDirectory: rootDirectory, client: client, drivers: drivers) {
-                try await shared($0, name, pod.uid, options: $1)
-            }
+            let claimed = ClaimedVolumes(
+                rootDirectory: rootDirectory, client: client, drivers: drivers, programs: programs,
+                mountShare: { try await shared($0, name, pod.uid, options: $1) })
             return try await claimed.prepare(volume, claim: claim, pod, group: group)
         }
         guard let kind = VolumeFiles.kind(of: volume) else {

@@ -41,6 +41,9 @@ package struct VolumeMounts: Sendable {
                 throw ConfigurationError(
                     "cannot find volume \"\(name)\" to mount into container \"\(container["name"]?.string ?? "")\"")
             }
+            guard !volume.isDevice else {
+                throw ConfigurationError("volume \(name) has volumeMode Block, but is specified in volumeMounts")
+            }
             let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { known[$0] } }
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression
             var result = ContainerMount(

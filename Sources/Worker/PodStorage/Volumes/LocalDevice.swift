@@ -1,0 +1,149 @@
+// The file system on the block device of a local volume: made, checked and mounted by the machine's own programs.
+// Each pod has a mount of its own below its directory, and the kernel shares the file system between them, so it is
+// unmounted with its last pod. A device must never be formatted unless all its bytes were read as zeros: blkid gives
+// the same answer for an empty device, for unknown data and for a device that it cannot read.
+import API
+import Glibc
+import NodeHost
+import System
+
+struct LocalDevice: Sendable {
+    /// Formatting or checking a large disk takes long; its pod waits.
+    private static let secondsMax = 24 * 3600
+    /// The search for data reads this much at a time, so that a dead disk ends it with a timeout.
+    private static let sliceBytes = 64 << 20
+    private static let blockBytes = 1 << 20
+    /// The bit of fsck's exit status for errors that it left uncorrected.
+    private static let uncorrected: Int32 = 4
+    /// One pod after the other prepares a device.
+    private static let turns = Turns()
+
+    /// Without symbolic links.
+    private let device: String
+    private let type: String
+    private let options: [String]
+    private let programs: ProgramRunner
+
+    /// `spec`: of the PersistentVolume.
+    init(_ device: String, spec: JSON, programs: ProgramRunner) {
+        self.device = device
+        self.programs = programs
+        type = spec["local", "fsType"]?.string?.nonEmpty ?? "ext4"
+        options = (spec["mountOptions"]?.elements ?? []).compactMap(\.string)
+    }
+
+    /// The block device to which a path leads; nil for other files.
+    static func find(_ path: String) async throws -> String? {
+        try await PatientThread.run("stat", path) {
+            path.hasPrefix("/") && Files.status(path)?.isKind(S_IFBLK) == true ? Files.realPath(path) : nil
+        }
+    }
+
+    /// Mounts the file system at `path`, unless it is there already.
+    func mount(at path: String, isReadOnly: Bool) async throws {
+        guard type.allSatisfy({ $0.isLetter || $0.isNumber }) else { throw VolumeError("fsType \(type) is no name") }
+        let isReadOnly = isReadOnly || options.contains("ro")
+        try await Self.turns.pass(device) {
+            if try Files.mountPoints(below: Files.parent(of: path)).contains(path) { return }
+            let isInUse = try await isInUse()
+            if !isInUse { try await prepare(isReadOnly: isReadOnly) }
+            try Files.makeDirectory(path, mode: 0o750)
+            var outcome = try await mount(path, access: isReadOnly ? "-r" : "-w")
+            // The kernel refuses a read-only mount beside a writable one. The container's mount is read-only anyway.
+            if outcome.status != 0 && isReadOnly && isInUse { outcome = try await mount(path, access: "-w") }
+            guard outcome.status == 0 else { throw failure("mount", outcome) }
+        }
+    }
+
+    /// With `-w`, mount fails instead of falling back to read-only.
+    private func mount(_ path: String, access: String) async throws -> ProgramRunner.Outcome {
+        let list = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
+        return try await run(["mount", "-t", type] + list + [access, "--", device, path])
+    }
+
+    /// Checks the file system, or makes one on an empty device.
+    private func prepare(isReadOnly: Bool) async throws {
+        let probe = try await run(["blkid", "-p", "-s", "TYPE", "-o", "value", device])
+        guard probe.status == 0 || probe.status == 2 else { throw failure("blkid", probe) }
+        let found = String(decoding: probe.output, as: UTF8.self).filter { !$0.isWhitespace }
+        if found.isEmpty {
+            guard !isReadOnly else { throw VolumeError("\(device) has no file system, and the volume is read-only") }
+            return try await format()
+        }
+        guard found == type || (type == "ext4" && ["ext2", "ext3"].contains(found)) else {
+            throw VolumeError("\(device) contains \(found), but the volume's fsType is \(type)")
+        }
+        if isReadOnly { return }
+        // As upstream, other failures leave the decision to mount: not every file system has a checker.
+        let check = try await run(["fsck", "-a", device], seconds: Self.secondsMax)
+        guard check.status & Self.uncorrected == 0 else { throw failure("fsck", check) }
+    }
+
+    private func format() async throws {
+        guard try await isEmpty() else {
+            throw VolumeError(
+                "\(device) has data but no known file system, so it is not formatted: "
+                    + "if the data is of no use, run mkfs.\(type) on the node")
+        }
+        // As upstream, no blocks are reserved for root.
+        let flags = ["ext3", "ext4"].contains(type) ? ["-m0"] : []
+        let outcome = try await run(["mkfs.\(type)"] + flags + [device], seconds: Self.secondsMax)
+        guard outcome.status == 0 else { throw failure("mkfs.\(type)", outcome) }
+    }
+
+    private func run(_ arguments: [String], seconds: Int = 110) async throws -> ProgramRunner.Outcome {
+        try await programs.run(ProgramRunner.Call(arguments, seconds: seconds))
+    }
+
+    private func failure(_ program: String, _ outcome: ProgramRunner.Outcome) -> VolumeError {
+        VolumeError("\(program) failed for \(device): exit status \(outcome.status)\nOutput: \(outcome.errors)")
+    }
+}
+
+// Reading the device.
+extension LocalDevice {
+    private enum Slice { case zeros, zerosToEnd, data }
+
+    /// Whether the device is mounted, or held by RAID, LVM or a program.
+    private func isInUse() async throws -> Bool {
+        try await PatientThread.run("open", device) {
+            let file = open(device, O_RDONLY | O_EXCL | O_CLOEXEC)
+            guard file >= 0 || errno == EBUSY else { throw FileError("open", device) }
+            if file >= 0 { close(file) }
+            return file < 0
+        }
+    }
+
+    /// Whether every byte is zero. A failed read is an error.
+    private func isEmpty() async throws -> Bool {
+        var offset = 0
+        while true {
+            try Task.checkCancellation()
+            switch try await slice(at: offset) {
+            case .data: return false
+            case .zeros: offset += Self.sliceBytes
+            // An administrator may have formatted the device meanwhile.
+            case .zerosToEnd: return try await slice(at: 0) != .data
+            }
+        }
+    }
+
+    private func slice(at start: Int) async throws -> Slice {
+        try await PatientThread.run("read", device) {
+            let file = open(device, O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else { throw FileError("open", device) }
+            defer { close(file) }
+            let zeros = [UInt8](repeating: 0, count: Self.blockBytes)
+            var (block, offset) = (zeros, start)
+            while offset < start + Self.sliceBytes {
+                let count = pread(file, &block, Self.blockBytes, off_t(offset))
+                if count < 0 && errno == EINTR { continue }
+                guard count >= 0 else { throw FileError("read", device) }
+                if count == 0 { return .zerosToEnd }
+                if memcmp(block, zeros, count) != 0 { return .data }
+                offset += count
+            }
+            return .zeros
+        }
+    }
+}
