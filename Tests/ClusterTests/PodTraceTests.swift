@@ -70,6 +70,16 @@ import Testing
         #expect(found?.remedy?.contains(command) == true)
     }
 
+    @Test func `the remedy for a silent node of the development cluster is a command of tern`() {
+        var sources = PodTrace.Sources(pod: pod(["phase": "Pending"], spec: ["nodeName": "w1"]))
+        let waiting = PodTrace(sources, now: Self.now).tree
+        #expect(PodTrace.adapted(waiting, to: .development) == waiting)
+        sources.node = ["metadata": ["name": "w1"]]
+        let tree = PodTrace(sources, now: Self.now).tree
+        #expect(PodTrace.adapted(tree, to: .machines)["remedy"]?.string?.hasPrefix("systemctl restart") == true)
+        #expect(PodTrace.adapted(tree, to: .development)["remedy"]?.string?.hasPrefix("tern restart w1;") == true)
+    }
+
     @Test func `volumes, a silent node, a failed probe and a finalizer are found`() {
         let preparing = pod(["phase": "Pending"])
         let mount = trouble(preparing, [event("FailedMount", "configmap \"x\" not found")])
