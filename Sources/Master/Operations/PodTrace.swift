@@ -187,4 +187,13 @@ package struct PodTrace: Sendable {
         }
         return tree
     }
+
+    /// A master's `tree` with a remedy that fits the cluster: masters do not know how its workers are started.
+    package static func adapted(_ tree: JSON, to place: ServicePlace) -> JSON {
+        let node = tree["node"]?.string ?? ""
+        guard place == .development, tree["remedy"]?.string == PodTrouble.restart(node) else { return tree }
+        var adapted = tree
+        adapted["remedy"] = .string(place.restart(.worker, name: node, address: node))
+        return adapted
+    }
 }

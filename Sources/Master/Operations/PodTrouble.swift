@@ -105,7 +105,12 @@ package struct PodTrouble: Sendable {
         guard ready?["status"]?.string != "True" else { return nil }
         return found(
             "its node \(node.name) is not ready: \(ready?["message"]?.string ?? "it has not reported yet")",
-            "systemctl restart tern-worker   # on \(node.name); its log: journalctl -u tern-worker")
+            Self.restart(node.name))
+    }
+
+    /// The remedy for a machine whose worker is silent.
+    static func restart(_ node: String) -> String {
+        "systemctl restart tern-worker   # on \(node); its log: journalctl -u tern-worker"
     }
 
     private var statuses: [JSON] {

@@ -20,6 +20,12 @@ struct UserClusterArguments: ParsableArguments {
 
     func open() throws -> UserCluster { try UserCluster(try chosen()) }
 
+    /// A kubeconfig that `tern up` wrote leads to a development cluster.
+    func place() throws -> ServicePlace {
+        let isDevelopment = try paths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
+        return isDevelopment ? .development : .machines
+    }
+
     private func chosen() throws -> UserContext {
         let files = try paths().filter(Files.exists).map { path in
             (folder: Files.parent(of: path), content: try YAML.parse(try Files.read(path)))

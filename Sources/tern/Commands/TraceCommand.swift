@@ -27,7 +27,7 @@ struct TraceCommand: AsyncParsableCommand {
         func run() async throws {
             let access = try cluster.open()
             let place = [namespace ?? access.namespace, name].map { percentEncode($0) }.joined(separator: "/")
-            let trace = try await access.read("/dashboard/pods/\(place)")
+            let trace = PodTrace.adapted(try await access.read("/dashboard/pods/\(place)"), to: try cluster.place())
             await access.http.shutdown()
             switch output {
             case .json: say(trace.text)
