@@ -34,6 +34,19 @@ struct MachineMessageTests {
         #expect(Files.names(in: "\(cluster.folder)/.tern") == ["lock"])
     }
 
+    @Test(arguments: ["it's a, clone", "a:b", "a\\b", "a\"b"])
+    func `tern up refuses a directory whose path containerd cannot use`(name: String) throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let clone = "\(cluster.folder)/\(name)"
+        try Files.makeDirectory("\(clone)/.tern")
+        // The lock keeps a cluster from starting if the refusal is missing.
+        let program = try #require(TernProgram.path)
+        let result = try Subprocess.attempt(["env", "-C", clone, "flock", ".tern/lock", program, "up"])
+        #expect(result.status != 0)
+        #expect(result.output.contains("cannot stand in \(clone): containerd cannot use a path"), "\(result.output)")
+    }
+
     @Test func `the doctor finds a missing default route before the machine has joined`() {
         let cluster = InstalledCluster()
         defer { cluster.remove() }
