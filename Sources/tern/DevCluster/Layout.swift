@@ -111,6 +111,17 @@ struct Layout {
 
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
     static func toStart() throws -> Layout {
+        let layout = try currentOrNew()
+        // The path becomes part of the options of overlay mounts, and of a string in containerd's configuration.
+        if let found = layout.clone.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
+            throw CommandFailure(
+                "the cluster cannot stand in \(layout.clone): containerd cannot use a path that contains "
+                    + "\(Go.quote(String(found))); rename the directory or use another one")
+        }
+        return layout
+    }
+
+    private static func currentOrNew() throws -> Layout {
         do { return try current() } catch is CommandFailure {
             let folder = currentDirectory()
             if let why = unfit(folder) { throw CommandFailure("the cluster cannot stand in \(folder): \(why)") }
