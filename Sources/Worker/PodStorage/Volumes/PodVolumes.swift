@@ -2,6 +2,7 @@
 // Layout as upstream: <root>/pods/<uid>/volumes/kubernetes.io~<kind>/<name>. Effects only; what goes into the files is
 // decided in VolumeFiles.swift. It must never follow a link out of a volume.
 import API
+import CRI
 import Glibc
 import NodeHost
 import Pods
