@@ -123,10 +123,14 @@ struct UpgradeCommand: ParsableCommand {
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
             let first = layout.masters[0]
+            // A host keeps its writes outside the cluster's directory to itself: another folder needs only its network.
+            let entry =
+                backups == nil
+                ? "tern host \(first.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(first)))"
             return Cluster(
                 home: .developmentCluster, identity: layout.pki, access: try layout.openMasters(), backups: folder,
                 backupCommand:
-                    "tern host \(first.name) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
+                    "\(entry) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
                     + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
         }
 
