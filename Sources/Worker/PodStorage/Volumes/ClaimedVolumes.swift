@@ -1,5 +1,6 @@
 // Prepares the volumes behind PersistentVolumeClaims: CSI volumes, local directories and block devices, and NFS shares.
 // A directory of the built-in provisioner is created for its first pod; others must exist. Sizes are not enforced, so a
+// directory can fill its disk.
 import API
 import Glibc
 import NodeHost
