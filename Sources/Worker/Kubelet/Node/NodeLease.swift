@@ -42,7 +42,7 @@ package struct NodeLease {
                 } catch {
                     logger.info("the node's lease is not renewed", metadata: ["error": "\(error)"])
                     pause = min(retry, pause)
-                    retry *= 2
+                    retry = 2 * pause
                 }
             }
             do { try await sleep(pause) } catch { return }
@@ -50,16 +50,29 @@ package struct NodeLease {
     }
 
     private mutating func renew(_ owner: String) async throws(StatusError) {
-        do throws(StatusError) { lease = try await write(lease ?? fresh(owner)) } catch  where error.code == 409 {
-            // The lease existed already, or an earlier attempt created it and its answer was lost.
-            let name = configuration.nodeName
-            lease = try await write(try await client.get(.leases, namespace: Self.namespace, name: name))
+        do throws(StatusError) {
+            lease = try await write(lease ?? fresh, owner)
+        } catch  where error.code == 409 || error.isNotFound {
+            // The lease existed already, the answer to an earlier write was lost, or it was deleted with its Node.
+            lease = try await write(try await stored() ?? fresh, owner)
         }
     }
 
-    private func write(_ known: JSON) async throws(StatusError) -> JSON {
+    /// The lease that the API server has now, if any.
+    private func stored() async throws(StatusError) -> JSON? {
+        do throws(StatusError) {
+            return try await client.get(.leases, namespace: Self.namespace, name: configuration.nodeName)
+        } catch  where error.isNotFound {
+            return nil
+        }
+    }
+
+    /// `nodeUID` changes when the Node is deleted and registered again. With the old one, the lease would be garbage.
+    private func write(_ known: JSON, _ nodeUID: String) async throws(StatusError) -> JSON {
         let name = configuration.nodeName
         var lease = known
+        let owner: JSON = ["apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)]
+        lease["metadata", "ownerReferences"] = .array([owner] + known.ownerReferences.filter { $0["kind"] != "Node" })
         lease["spec", "holderIdentity"] = .string(name)
         lease["spec", "leaseDurationSeconds"] = .int(configuration.leaseSeconds)
         lease["spec", "renewTime"] = .string(TimeText.microText(Clock.now()))
@@ -68,15 +81,10 @@ package struct NodeLease {
             : try await client.update(.leases, namespace: Self.namespace, name: name, lease)
     }
 
-    private func fresh(_ nodeUID: String) -> JSON {
-        let name = configuration.nodeName
-        let owner: JSON = [
-            "apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)
-        ]
-        return [
+    private var fresh: JSON {
+        [
             "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
-            "metadata": ["name": .string(name), "namespace": .string(Self.namespace), "ownerReferences": [owner]],
-            "spec": [:]
+            "metadata": ["name": .string(configuration.nodeName), "namespace": .string(Self.namespace)]
         ]
     }
 }
