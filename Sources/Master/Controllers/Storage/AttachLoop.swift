@@ -65,8 +65,10 @@ struct AttachLoop: ControllerArea {
                 volumes.enqueue(volume.name)
             }
         }
-        caches.nodes.onChange { [volumes] key, old, new in
-            guard old == nil || new == nil else { return }
+        caches.nodes.onChange { [self] key, old, new in
+            guard old?.uid != new?.uid else { return }
+            // Pods of a missing Node get no attachment; they need one when the Node is registered again.
+            for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }
             for attachment in shelves.attachments.all where attachment["spec", "nodeName"]?.string == key {
                 if let name = attachment["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
             }
@@ -75,8 +77,12 @@ struct AttachLoop: ControllerArea {
             guard let pod = new ?? old, !pod.claims.all.isEmpty else { return }
             // Only the pod's node and its termination matter here.
             if let old, let new, old.nodeName == new.nodeName, old.isFinished == new.isFinished { return }
-            for name in pod.claims.all { enqueue(shelves.claims.get("\(pod.namespace)/\(name)")) }
+            enqueueVolumes(of: pod)
         }
+    }
+
+    private func enqueueVolumes(of pod: PodView) {
+        for name in pod.claims.all { enqueue(caches.storage.claims.get("\(pod.namespace)/\(name)")) }
     }
 
     private func enqueue(_ claim: JSON?) {
