@@ -157,6 +157,13 @@ func imports(_ text: String) -> Set<String> {
         }
     }
 
+    /// Each access would wrap the closure in two more thunks, without end.
+    @Test func `no lock has a bare closure as its value`() throws {
+        for (path, text) in try swiftFiles(["Sources"]) {
+            #expect(!text.contains(/(Mutex|Shared)<\(?@Sendable/), "\(path): put the closure into a struct")
+        }
+    }
+
     @Test func `a TCP option is not set at the socket's own level, where its number means another one`() throws {
         for (path, text) in try swiftFiles(["Sources", "chaos"]) {
             #expect(!text.contains("socketOption(.tcp"), "\(path) asks for SO_DEBUG, which needs a capability")

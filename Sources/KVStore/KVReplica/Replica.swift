@@ -40,7 +40,7 @@ package final class Replica: Sendable {
     /// served; `onLeadership` reports the leader.
     package func start() async throws {
         loop.readmission.withLock { readmission in
-            readmission = { [weak self] peer in await self?.readmit(peer) ?? .refused("it ends") }
+            readmission = .init { [weak self] peer in await self?.readmit(peer) ?? .refused("it ends") }
         }
         port.store(try await loop.start().get(), ordering: .relaxed)
         try await loop.stateIsRead().get()

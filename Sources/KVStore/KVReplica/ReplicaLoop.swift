@@ -65,7 +65,8 @@ final class ReplicaLoop: @unchecked Sendable {
     /// nil: its directory was made without one.
     var foundingMark: FoundingMark?
     /// Adds a member that lost its disk again; set before the start.
-    let readmission = Mutex<(@Sendable (PeerID) async -> PeerReentryAnswer)?>(nil)
+    let readmission = Mutex<Readmission?>(nil)
+    struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
     var room: DiskRoom
     var lastLookAtRoom = Int64.min / 2
@@ -156,7 +157,7 @@ final class ReplicaLoop: @unchecked Sendable {
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
             reentry: { [self] wish, reply in
                 guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("it does not run yet")) }
-                Task { reply(await readmit(wish.member)) }
+                Task { reply(await readmit.ask(wish.member)) }
             },
             isStranger: { [self] peer in core.raft.isStranger(peer) },
             superseded: { [self] peer, cluster in superseded(by: cluster, peer) })

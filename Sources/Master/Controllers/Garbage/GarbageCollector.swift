@@ -8,24 +8,27 @@ import API
 package final class GarbageCollector: Sendable {
     private let sources: OwnershipSources
     private let graph: Shared<OwnerGraph>
-    private let enqueue: Shared<(@Sendable (String) -> Void)?>
-    private let gone: Shared<(@Sendable (OwnedObject) -> Void)?>
+    private let handlers: Shared<Handlers>
+
+    /// The closures stand in a struct. Swift wraps a closure that is itself the value of a lock once more at each access,
+    /// so that every change of an object would make the next one slower.
+    private struct Handlers {
+        var enqueue: @Sendable (String) -> Void = { _ in }
+        var gone: @Sendable (OwnedObject) -> Void = { _ in }
+    }
 
     package init(_ client: any ObjectClient, _ served: ServedResources) {
-        let graph = Shared(OwnerGraph())
-        let enqueue = Shared<(@Sendable (String) -> Void)?>(nil)
-        self.graph = graph
-        self.enqueue = enqueue
-        let gone = Shared<(@Sendable (OwnedObject) -> Void)?>(nil)
-        self.gone = gone
+        let (graph, handlers) = (Shared(OwnerGraph()), Shared(Handlers()))
+        (self.graph, self.handlers) = (graph, handlers)
         sources = OwnershipSources(client, served) { change in
-            if case .deleted(_, let object) = change { gone.withLock { $0 }?(object) }
-            Self.apply(change, graph, enqueue)
+            let current = handlers.withLock { $0 }
+            if case .deleted(_, let object) = change { current.gone(object) }
+            for uid in Self.apply(change, graph) { current.enqueue(uid) }
         }
     }
 
     func start(enqueue: @escaping @Sendable (String) -> Void) {
-        self.enqueue.withLock { $0 = enqueue }
+        handlers.withLock { $0.enqueue = enqueue }
         // Until now the kind was not served, and owners of it counted as present.
         sources.start { [graph] served in
             for uid in graph.withLock({ $0.dependents(ofKind: served.kind) }) { enqueue(uid) }
@@ -33,7 +36,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Calls the handler for each object that is deleted.
-    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { gone.withLock { $0 = handler } }
+    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { handlers.withLock { $0.gone = handler } }
 
     func stop() { sources.stop() }
 
@@ -44,11 +47,9 @@ package final class GarbageCollector: Sendable {
         sources.all.flatMap { $0.informer.all.filter { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
     }
 
-    private static func apply(
-        _ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>,
-        _ enqueue: Shared<(@Sendable (String) -> Void)?>
-    ) {
-        let touched = graph.withLock { graph in
+    /// Returns the uids of the objects to look at.
+    private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>) -> [String] {
+        graph.withLock { graph in
             switch change {
             case .added(_, let object): graph.set(object)
             case .updated(_, let old, let new):
@@ -56,8 +57,6 @@ package final class GarbageCollector: Sendable {
             case .deleted(_, let object): graph.remove(object.target.uid)
             }
         }
-        guard !touched.isEmpty, let enqueue = enqueue.withLock({ $0 }) else { return }
-        for uid in touched { enqueue(uid) }
     }
 
     func work(_ uid: String, _ leader: ActingLeader) async -> Performed {

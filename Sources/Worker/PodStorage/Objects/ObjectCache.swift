@@ -27,13 +27,14 @@ package final class ObjectCache: Sendable {
     private let client: any ObjectClient
     private let entries = Mutex<[ObjectName: Entry]>([:])
     private let followers = Mutex<[ObjectName: Follower]>([:])
-    private let handler = Mutex<(@Sendable (ObjectName) -> Void)?>(nil)
+    private struct Handler { var call: @Sendable (ObjectName) -> Void = { _ in } }
+    private let handler = Mutex(Handler())
 
     package init(client: any ObjectClient) { self.client = client }
 
     /// Called with the name of a followed object whose content is another one than was last handed out.
     package func onChange(_ handler: @escaping @Sendable (ObjectName) -> Void) {
-        self.handler.withLock { $0 = handler }
+        self.handler.withLock { $0.call = handler }
     }
 
     /// Follows exactly these from now on.
@@ -72,7 +73,7 @@ package final class ObjectCache: Sendable {
             return true
         }
         remember(name, value, Clock.steady())
-        if isNews { handler.withLock { $0 }?(name) }
+        if isNews { handler.withLock { $0 }.call(name) }
     }
 
     private static func resource(_ name: ObjectName) -> GroupVersionResource {
