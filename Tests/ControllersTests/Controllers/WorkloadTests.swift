@@ -358,6 +358,13 @@ struct DaemonSetTests {
         try #require(plan(set, [], [], []).created(.controllerRevisions).first)
     }
 
+    @Test func `a daemon set adopts the revision that a deleted set of its name left`() throws {
+        var orphan = try revision(of: daemonSet)
+        orphan["metadata", "ownerReferences"] = nil
+        let changes = plan(daemonSet, [], [orphan], []).summaries
+        #expect(changes == ["require daemonsets \(daemonSet.name)", "patch controllerrevisions \(orphan.name)"])
+    }
+
     @Test func `the first round keeps the template as a revision`() throws {
         let revision = try revision(of: daemonSet)
         #expect(revision["revision"] == 1)

@@ -7,11 +7,13 @@ struct DaemonHistory: Sendable {
     let set: JSON
     let owned: [JSON]
     let current: JSON?
+    private let orphans: [JSON]
 
     init(_ set: JSON, _ revisions: [JSON]) {
         self.set = set
         owned = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.name) < ($1.number("revision"), $1.name) }
+        orphans = RevisionClaim.orphans(revisions, for: set)
         let wanted = Self.data(set).essential
         current = owned.last { ($0["data"] ?? .null).essential == wanted }
     }
@@ -24,7 +26,7 @@ struct DaemonHistory: Sendable {
     }
 
     /// Without a current revision pods cannot be labelled yet: the next round does it.
-    var isSettled: Bool { current != nil }
+    var isSettled: Bool { current != nil && orphans.isEmpty }
 
     var currentHash: String { current?.labels[DaemonPlan.hashLabel] ?? "" }
 
@@ -35,6 +37,7 @@ struct DaemonHistory: Sendable {
     }
 
     func changes(pods: [PodView]) -> [Change] {
+        if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .daemonSets, DaemonPlan.kind) }
         let highest = owned.last?.number("revision") ?? 0
         guard let current else { return [.create(.controllerRevisions, make(highest + 1))] }
         var changes: [Change] = []

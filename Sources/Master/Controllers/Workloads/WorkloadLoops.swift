@@ -91,10 +91,11 @@ struct WorkloadLoops: ControllerArea {
         return Loop("daemonset-controller", setup, seed: { caches.daemonSets.keys }) { key, leader in
             guard let set = caches.daemonSets.get(key) else { return Performed() }
             let pods = caches.pods.family(of: set, MatchSelector(set["spec", "selector"]))
-            let revisions = caches.controllerRevisions.values("owner:\(set.uid)")
+            let revisions = caches.controllerRevisions.family(of: set)
             let changes = DaemonPlan.changes(
                 set, pods: pods, revisions: revisions, nodes: caches.nodes.all, now: leader.now())
             let performed = await leader.perform(changes)
+            if let next = await RevisionClaim.resolveCollision(performed, of: set, .daemonSets, leader) { return next }
             recordPodEvents(performed, set, leader)
             // The status counts existing pods, so that it is written even after a refused creation.
             guard performed.failures.contains(where: \.isAboutPods) else { return performed }

@@ -16,11 +16,10 @@ struct StatefulHistory: Sendable {
 
     /// `revisions`: those of the set and those without an owner.
     init(_ set: JSON, _ revisions: [JSON]) {
-        let selector = MatchSelector(set["spec", "selector"])
         self.set = set
         self.revisions = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.createdAt, $0.name) < ($1.number("revision"), $1.createdAt, $1.name) }
-        orphans = revisions.filter { $0.controllerReference == nil && selector.matches($0.labels) }
+        orphans = RevisionClaim.orphans(revisions, for: set)
         let wanted = DaemonHistory.data(set).essential
         same = self.revisions.last { ($0["data"] ?? .null).essential == wanted }
     }
@@ -41,14 +40,7 @@ struct StatefulHistory: Sendable {
 
     /// Adopts the revisions that an earlier set of the name left, then makes the template's revision the last one.
     func changes() -> [Change] {
-        if !orphans.isEmpty {
-            return [Claim.confirmation(of: set, .statefulSets)]
-                + orphans.map {
-                    .patch(
-                        .controllerRevisions, Target($0), .strategic,
-                        Claim.adoption(set, StatefulPlan.kind, uid: $0.uid))
-                }
-        }
+        if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .statefulSets, StatefulPlan.kind) }
         let next = (revisions.last?.number("revision") ?? 0) + 1
         guard var same else { return [.create(.controllerRevisions, make(next))] }
         guard same.name != revisions.last?.name else { return [] }

@@ -46,9 +46,7 @@ struct StatefulLoops: ControllerArea {
             now: leader.now(), claim: { caches.storage.claims.get("\(set.namespace)/\($0)") })
         let performed = await leader.perform(changes)
         guard let failure = performed.failures.first else { return performed }
-        if case .create(.controllerRevisions, let wanted) = failure.change, failure.error.isAlreadyExists {
-            return await resolveCollision(performed, wanted, set, leader)
-        }
+        if let next = await RevisionClaim.resolveCollision(performed, of: set, .statefulSets, leader) { return next }
         let rest = events(about: failure, set) + changes.filter(\.isStatusUpdate)
         return rest.isEmpty ? performed : performed.merged(with: await leader.perform(rest))
     }
@@ -68,23 +66,5 @@ struct StatefulLoops: ControllerArea {
             return [.event(set, warning: true, "FailedDelete", message)]
         default: return []
         }
-    }
-
-    /// A revision of the wanted name exists. If it is the set's own, with the same template, the cache will show it
-    /// soon; else a raised `collisionCount` gives the next attempt another name.
-    private static func resolveCollision(
-        _ performed: Performed, _ wanted: JSON, _ set: JSON, _ leader: ActingLeader
-    ) async -> Performed {
-        do throws(StatusError) {
-            let found = try await leader.client.get(
-                .controllerRevisions, namespace: wanted.namespace, name: wanted.name)
-            let isOurs = found.controllerReference?["uid"]?.string == set.uid
-            if isOurs && found["data"]?.essential == wanted["data"]?.essential { return Performed(again: 20) }
-        } catch {
-            return performed
-        }
-        var object = set
-        object["status", "collisionCount"] = .int(set.number("status", "collisionCount") + 1)
-        return await leader.perform([.updateStatus(.statefulSets, object)])
     }
 }
