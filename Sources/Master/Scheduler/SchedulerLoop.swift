@@ -60,8 +60,8 @@ package final class SchedulerLoop: Sendable {
         recorder = EventRecorder(component: options.name, host: "\(options.name)-\(options.identity)", now: options.now)
         state = Mutex(State(core: SchedulerCore(name: options.name)))
         connect()
-        storage.connect(now: options.now) { [weak self] in self?.feed($0) }
-        devices.connect(now: options.now) { [weak self] in self?.feed($0) }
+        storage.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
+        devices.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
     }
 
     /// Begins to fill the caches.
@@ -118,8 +118,13 @@ package final class SchedulerLoop: Sendable {
         await lease.run(client)
     }
 
+    private static let epoch = ContinuousClock.now
+
+    /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
+    private static let steadyNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
+
     private func connect() {
-        let now = options.now
+        let now = Self.steadyNow
         nodes.onChange { [weak self] change in
             self?.feed { core in
                 switch change {
@@ -162,7 +167,7 @@ package final class SchedulerLoop: Sendable {
     private func pump(_ state: inout State) {
         guard let client = state.client else { return }
         let term = state.term
-        let now = options.now()
+        let now = Self.steadyNow()
         var began = ContinuousClock.now
         while state.writes < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
             state.writes += 1
@@ -233,11 +238,11 @@ package final class SchedulerLoop: Sendable {
         state.withLock { state in
             guard state.term == term else { return }
             state.writes -= 1
-            state.core.releaseDevices(of: attempt.pod, now: options.now())
+            state.core.releaseDevices(of: attempt.pod, now: Self.steadyNow())
             switch outcome {
             case .done: break
-            case .failed: state.core.bindingFailed(attempt.pod, now: options.now())
-            case .gone: state.core.podIsGone(attempt.pod, now: options.now())
+            case .failed: state.core.bindingFailed(attempt.pod, now: Self.steadyNow())
+            case .gone: state.core.podIsGone(attempt.pod, now: Self.steadyNow())
             }
             pump(&state)
         }
@@ -297,7 +302,7 @@ extension SchedulerLoop {
     private func learn(_ claim: DeviceClaim, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
-            state.core.apply(deviceClaim: claim, now: options.now())
+            state.core.apply(deviceClaim: claim, now: Self.steadyNow())
             pump(&state)
         }
     }

@@ -206,6 +206,15 @@ struct EvictionTests {
         #expect(later.summaries.last == "delete pods ten")
     }
 
+    @Test func `a taint from a clock that was an hour ahead evicts after the toleration, not after the hour`() {
+        let now = epoch - 3_600_000
+        let node = view(node("w1", taints: [unreachable]))
+        let pods = [PodView(pod("ten", on: "w1", spec: tolerating(10)))]
+        var memory = TaintMemory()
+        #expect(memory.changes(node, pods, now: now).flatMap { $0 }.summaries == ["again 10000"])
+        #expect(memory.changes(node, pods, now: now + 10 * second).flatMap { $0 }.summaries.last == "delete pods ten")
+    }
+
     @Test func `a pod that comes after the taint gets the whole time of its toleration`() {
         let late: JSON = [
             "conditions": [

@@ -67,6 +67,6 @@ package struct MissingNodes: Sendable {
     package mutating func update(named: Set<String>, existing: Set<String>, now: Int64) {
         let missing = named.subtracting(existing).subtracting([""])
         since = since.filter { missing.contains($0.key) }
-        for node in missing where since[node] == nil { since[node] = now }
+        for node in missing { since[node] = min(since[node] ?? now, now) }
     }
 }

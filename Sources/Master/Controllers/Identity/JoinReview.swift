@@ -53,7 +53,7 @@ struct JoinReview: Sendable {
         let marked = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
         return KnownNode(
             name: node.name, address: node.internalAddress, isReady: ready.status == "True",
-            silence: max(marked ?? 0, health.withLock { $0.silence(of: node.name, now: now) }))
+            silence: max(marked ?? 0, health.withLock { $0.silence(of: node.name, now: SteadyTime.milliseconds) }))
     }
 
     /// Approves or denies the request of a machine for the client certificate of the node `name`.

@@ -15,6 +15,9 @@ package struct Performed: Sendable {
     package struct Failure: Sendable {
         package var change: Change
         package var error: StatusError
+
+        /// A creation timed out, so its outcome is unknown.
+        var isCreationInDoubt: Bool { if case .create = change { error.code == 504 } else { false } }
     }
 
     mutating func merge(_ other: Performed) {
@@ -108,6 +111,19 @@ package struct ActingLeader: Sendable {
             if error.isNotFound && change.isMootWithoutObject { return Performed() }
             if case .create = change, error.isNamespaceEnding { return Performed() }
             return Performed(failures: [.init(change: change, error: error)])
+        }
+    }
+
+    /// Returns when every earlier write of this leader has its outcome, and the caches show it. The log is ordered, so a
+    /// write that succeeds comes after all of them; a read would not wait for entries that are not committed yet.
+    func settleWrites(_ copies: [any LocalCopy]) async {
+        while true {
+            let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
+            let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")
+            let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
+            guard let failure else { return await client.bringUpToDate(copies) }
+            // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
+            guard failure.error.code == 504 else { return }
         }
     }
 

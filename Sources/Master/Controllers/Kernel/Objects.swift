@@ -46,8 +46,8 @@ extension JSON {
 
 /// Conditions of a status, kept as a list with one entry a type.
 enum Conditions {
-    /// Sets a condition; `lastTransitionTime` moves only when the status does, and nothing changes when reason and
-    /// message stay.
+    /// Sets a condition; `lastTransitionTime` moves only when the status does, and nothing changes when status and
+    /// reason stay.
     static func set(_ list: inout [JSON], _ condition: JSON) {
         let type = condition["type"]?.string
         guard let i = list.firstIndex(where: { $0["type"]?.string == type }) else { return list.append(condition) }

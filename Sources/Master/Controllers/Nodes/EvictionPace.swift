@@ -59,7 +59,8 @@ package struct EvictionPace: Sendable {
         if granted.contains(node) { return true }
         let state = zones[zone] ?? Zone()
         guard let pause = options.evictionPause(state.health, nodes: state.nodes) else { return false }
-        if let last = state.lastGrant, now &- last < pause { return false }
+        // A grant in the future means that the clock was set back.
+        if let last = state.lastGrant, (0..<pause).contains(now &- last) { return false }
         zones[zone, default: state].lastGrant = now
         granted.insert(node)
         return true

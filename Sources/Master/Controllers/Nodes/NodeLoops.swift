@@ -12,7 +12,6 @@ struct NodeLoops: ControllerArea {
     private static let rolesMilliseconds: Int64 = 20_000
     private let caches: Caches
     private let health: Shared<NodeHealth>
-    private let now: @Sendable () -> Int64
     private let lifecycle: Loop
     private let eviction: Loop
     private let podRanges: [PodRange]
@@ -24,7 +23,6 @@ struct NodeLoops: ControllerArea {
         let caches = setup.caches
         let options = setup.options
         self.caches = caches
-        now = options.now
         podRanges = options.podRanges
         let health = setup.health
         let missing = Shared(MissingNodes())
@@ -70,23 +68,23 @@ struct NodeLoops: ControllerArea {
         return Loop(
             "node-controller", setup,
             seed: {
-                health.withLock { $0.leadershipBegan(now: options.now()) }
+                health.withLock { $0.leadershipBegan(now: SteadyTime.milliseconds) }
                 memory.withLock { $0 = NodeMemory() }
                 return [Self.everything]
             }
         ) { _, leader in
             let nodes = caches.nodes.all
-            let now = leader.now()
+            let (now, steady) = (leader.now(), SteadyTime.milliseconds)
             let silences = health.withLock { health in
-                health.look(now: now, late: settings.gracePeriodMilliseconds / 2)
+                health.look(now: steady, late: settings.gracePeriodMilliseconds / 2)
                 return Dictionary(
-                    nodes.map { ($0.name, health.silence(of: $0.name, now: now)) }, uniquingKeysWith: { $1 })
+                    nodes.map { ($0.name, health.silence(of: $0.name, now: steady)) }, uniquingKeysWith: { $1 })
             }
             let round = memory.withLock { memory in
                 NodeLifecyclePlan(settings, now: now).round(
                     nodes, &memory, silence: { silences[$0] ?? 0 }, pods: { caches.pods.values("node:\($0)") })
             }
-            if round.restartsGrace { health.withLock { $0.leadershipBegan(now: now) } }
+            if round.restartsGrace { health.withLock { $0.leadershipBegan(now: steady) } }
             var all = Performed()
             for (node, one) in zip(round.nodes, await leader.performEach(round.nodes.map(\.changes))) {
                 if one.failures.isEmpty { memory.withLock { $0.settled(node.node) } }
@@ -124,14 +122,15 @@ struct NodeLoops: ControllerArea {
     }
 
     func connect() {
-        let now = now
         caches.nodeLeases.onChange { [health] _, old, new in
             guard let name = (new ?? old)?.name else { return }
-            if let new { health.withLock { $0.saw(lease: new.renewTime, of: name, now: now()) } }
+            if let new { health.withLock { $0.saw(lease: new.renewTime, of: name, now: SteadyTime.milliseconds) } }
         }
         caches.nodes.onChange { [health, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
             guard let new else { return health.withLock { $0.forget(key) } }
-            health.withLock { $0.saw(heartbeat: new.conditions["Ready"]?.heartbeat ?? "", of: key, now: now()) }
+            health.withLock {
+                $0.saw(heartbeat: new.conditions["Ready"]?.heartbeat ?? "", of: key, now: SteadyTime.milliseconds)
+            }
             if NodeIPAMPlan.isIncomplete(new, podRanges) { ranges.enqueue(Self.everything) }
             if old == nil { roles.enqueue(Self.everything) }
             if old?.ready != new.ready || old?.unschedulable != new.unschedulable

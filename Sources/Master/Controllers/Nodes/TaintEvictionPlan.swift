@@ -17,8 +17,11 @@ package struct TaintMemory: Sendable {
     /// The changes for the pods of the node.
     package mutating func changes(_ node: NodeView, _ pods: [PodView], now: Int64) -> [[Change]] {
         let taints = node.taints.filter { $0.taint.effect == "NoExecute" }
-        seen = Dictionary(
-            taints.map { ($0.taint, $0.since ?? seen[$0.taint] ?? now) }, uniquingKeysWith: { min($0, $1) })
+        // A time in the future comes from a clock that was ahead; the taint then counts from its first sight.
+        let times = taints.map { timed in
+            (timed.taint, timed.since.flatMap { $0 <= now ? $0 : nil } ?? min(seen[timed.taint] ?? now, now))
+        }
+        seen = Dictionary(times, uniquingKeysWith: { min($0, $1) })
         var changes: [[Change]] = []
         var deadlines: [String: Int64] = [:]
         for pod in pods where pod.isActive {
@@ -39,6 +42,9 @@ package struct TaintMemory: Sendable {
 }
 
 enum TaintEvictionPlan {
+    /// A pod that arrived further in the future was bound by a master with a wrong clock.
+    private static let skewMax: Int64 = 60_000
+
     /// nil: the pod may stay forever. `taints`: since when each is there.
     static func deadline(of pod: PodView, _ taints: [Taint: Int64], now: Int64) -> Int64? {
         var earliest: Int64?
@@ -47,7 +53,8 @@ enum TaintEvictionPlan {
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
             guard let seconds = pod.tolerationSeconds[i] else { continue }
             // For a pod that arrived after the taint, the toleration counts from its arrival.
-            let deadline = max(since, pod.placedAt) &+ min(max(0, seconds), 1 << 40) &* 1000
+            let arrival = pod.placedAt <= now &+ skewMax ? pod.placedAt : since
+            let deadline = max(since, arrival) &+ min(max(0, seconds), 1 << 40) &* 1000
             earliest = min(earliest ?? deadline, deadline)
         }
         return earliest

@@ -19,10 +19,10 @@ package final class Loop: Sendable {
         /// Queue metrics across all terms.
         var figures = QueueFigures()
 
-        mutating func add(_ key: String) { if queue.add(key, at: QueueFigures.now()) { figures.adds += 1 } }
+        mutating func add(_ key: String) { if queue.add(key, at: SteadyTime.nanoseconds) { figures.adds += 1 } }
 
         mutating func take() -> String? {
-            guard let key = queue.take(at: QueueFigures.now()) else { return nil }
+            guard let key = queue.take(at: SteadyTime.nanoseconds) else { return nil }
             figures.waited(queue.lastWait)
             return key
         }
@@ -92,29 +92,33 @@ package final class Loop: Sendable {
     }
 
     private func handle(_ key: String, _ leader: ActingLeader, _ term: Int) async {
-        let open = state.withLock { $0.term == term ? $0.expectations.open(for: key, now: leader.now()) : nil }
+        let open = state.withLock {
+            $0.term == term ? $0.expectations.open(for: key, now: SteadyTime.milliseconds) : nil
+        }
         guard let open else { return }
         // The loop reads the caches without holding its own lock: their handlers take it while they hold the caches'
         // locks.
-        guard open.allSatisfy({ caches.isMet($0) }) else { return finish(key, Performed(again: 5), leader, term) }
+        guard open.allSatisfy({ caches.isMet($0) }) else { return finish(key, Performed(again: 5), term) }
         state.withLock { if $0.term == term { $0.expectations.met(for: key) } }
-        finish(key, await work(key, leader), leader, term)
+        let performed = await work(key, leader)
+        // The object may still be created. A plan that does not see it would create a second one.
+        if performed.failures.contains(where: \.isCreationInDoubt) { await leader.settleWrites(caches.copies) }
+        finish(key, performed, term)
     }
 
-    private func finish(_ key: String, _ performed: Performed, _ leader: ActingLeader, _ term: Int) {
+    private func finish(_ key: String, _ performed: Performed, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
-            state.expectations.expect(performed.written, for: key, now: leader.now())
-            let delay = state.queue.done(key, failed: !performed.failures.isEmpty, at: QueueFigures.now())
-            if let wait = [delay, performed.again].compactMap({ $0 }).min() { later(key, wait, &state, leader, term) }
+            state.expectations.expect(performed.written, for: key, now: SteadyTime.milliseconds)
+            let delay = state.queue.done(key, failed: !performed.failures.isEmpty, at: SteadyTime.nanoseconds)
+            if let wait = [delay, performed.again].compactMap({ $0 }).min() { later(key, wait, &state, term) }
             pump(&state)
         }
     }
 
     /// Schedules a key for later. Each key has one timer, and the earliest time wins.
-    private func later(_ key: String, _ milliseconds: Int64, _ state: inout State, _ leader: ActingLeader, _ term: Int)
-    {
-        let due = leader.now() &+ milliseconds
+    private func later(_ key: String, _ milliseconds: Int64, _ state: inout State, _ term: Int) {
+        let due = SteadyTime.milliseconds &+ milliseconds
         if let known = state.timers[key], known <= due { return }
         state.timers[key] = due
         Task {

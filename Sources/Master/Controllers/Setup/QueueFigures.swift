@@ -13,11 +13,6 @@ package struct QueueFigures: Sendable {
 
     package init() {}
 
-    private static let start = ContinuousClock.now
-
-    /// Monotonic nanoseconds.
-    static func now() -> Int64 { Int64((ContinuousClock.now - start) / .nanoseconds(1)) }
-
     mutating func waited(_ nanoseconds: Int64) {
         let seconds = Double(nanoseconds) / 1e9
         if let place = Self.seconds.firstIndex(where: { seconds <= $0 }) { buckets[place] += 1 }
