@@ -27,7 +27,7 @@ import Testing
     @Test(arguments: mistakes) func `a planted mistake is found by its law`(_ line: String) throws {
         let parts = line.components(separatedBy: ": ")
         try #require(parts.count == 2)
-        let output = Self.simulate("--mistake \(parts[0]) --count 400 --until-found")
+        let output = Self.simulate("--mistake \(parts[0]) --count 400 --brief")
         #expect(output.contains("breaks the law '\(parts[1])'"), "\(output)")
     }
 

@@ -7,6 +7,7 @@ extension Laws {
     private static let deadEndpointMax: Milliseconds = 15_000
 
     func noteAbandoned(_ write: Write) {
+        if write.resource == .pods, write.writer.role == .user, write.new == nil { forced.insert(write.object.uid) }
         guard write.resource == .nodes, write.new == nil else { return }
         abandoned.formUnion(truth.all(.pods).filter { $0.nodeName == write.object.name }.map(\.uid))
         for worker in workers where worker.name == write.object.name {
@@ -20,7 +21,7 @@ extension Laws {
         let volumes = worker.runtime.mounts[pod.uid] ?? []
         for other in workers {
             for rival in other.runtime.running.map(\.pod) where rival.uid != pod.uid && !abandoned.contains(rival.uid) {
-                if rival.name == pod.name {
+                if rival.name == pod.name, !forced.contains(rival.uid), !forced.contains(pod.uid) {
                     broken(
                         .oneOrdinal, about: pod.name,
                         "\(pod.name) starts on \(worker.name) and still runs on \(other.name)")
@@ -54,6 +55,8 @@ extension Laws {
         if write.beginsDeletion, object.finalizers.contains("orphan") {
             orphanedAt[object.uid] = write.revision.rawValue
         }
+        // A second deletion may name another policy.
+        if write.writer.role == .user, !object.finalizers.contains("orphan") { orphanedAt[object.uid] = nil }
         guard let old = write.old, write.writer.role != .user else { return }
         if old.finalizers.contains(App.finalizer), write.new?.finalizers.contains(App.finalizer) != true {
             broken(.ownership, about: old.name, "\(old.name) loses the finalizer of a user")

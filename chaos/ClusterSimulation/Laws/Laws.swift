@@ -48,6 +48,8 @@ final class Laws: @unchecked Sendable {
     var createdAt: [String: Int64] = [:]
     /// Pods whose Node was deleted while they ran. The operator has then declared them dead, whatever they do.
     var abandoned: Set<String> = []
+    /// Pods that a user removed without waiting for their containers.
+    var forced: Set<String> = []
     /// When each pod's last container ended.
     var diedAt: [String: Milliseconds] = [:]
     /// The control plane may be late until this time.

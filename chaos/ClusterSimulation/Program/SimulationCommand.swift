@@ -20,6 +20,8 @@ struct SimulationCommand: ParsableCommand {
     var story: Int?
     @Flag(help: "Name every seed that breaks a law, without shortening it.")
     var keepGoing = false
+    @Flag(help: "Name the first seed that breaks a law, without shortening it.")
+    var brief = false
     @Flag(help: "Print each mistake that can be planted, with the law that must find it.")
     var listMistakes = false
 
@@ -60,7 +62,7 @@ struct SimulationCommand: ParsableCommand {
         guard let (trial, law) = broken.first else {
             return say("every law held in \(count) runs, \(simulated / 60_000) simulated minutes")
         }
-        if !keepGoing && story == nil { try explain(try search.shortened(trial, breaking: law), search) }
+        if !keepGoing && !brief && story == nil { try explain(try search.shortened(trial, breaking: law), search) }
         throw ExitCode.failure
     }
 

@@ -47,7 +47,8 @@ struct Trial {
             guard waitpid(process, &status, 0) == process else { throw Failure("waitpid") }
             guard status == 0 else {
                 let said = String(decoding: bytes.prefix(2000), as: UTF8.self)
-                return Verdict(law: .noCrash, text: "the process ended with status \(status): \(said)")
+                let advice = "set SWIFT_BACKTRACE=enable=yes for a backtrace"
+                return Verdict(law: .noCrash, text: "the process ended with status \(status) (\(advice)) \(said)")
             }
             let tree = try JSON.parse(bytes)
             return Verdict(

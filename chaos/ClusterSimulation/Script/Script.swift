@@ -6,7 +6,7 @@ struct Script {
     static let nodeCount = 4
     /// The time of a round in which steps begin.
     static let roundLength: Milliseconds = 45_000
-    /// No master is late for longer, so no cache is older.
+    /// The longest time for which one fault makes a master late.
     static let lagMax: Milliseconds = 15_000
 
     private typealias Draw<Value> = (inout Chance, App) -> Value
@@ -40,7 +40,10 @@ struct Script {
             let time = max(0, chance.pick(times) + chance.number(chance.pick([-2000...0, -20...20, 0...3000])))
             let app = chance.pick(apps)
             let fault = chance.pick(faults)(&chance, app)
-            let lasts = chance.number(300...(fault.disturbsMasters ? lagMax : 45_000))
+            var longest = fault.disturbsMasters ? lagMax : (chance.happens(percent: 5) ? 180_000 : 45_000)
+            // Long enough for two writes in a row to time out.
+            if case .holdCommits = fault { longest = 2 * lagMax }
+            let lasts = chance.number(300...longest)
             steps.append(Step(round: round, time: time, content: .fault(fault, lasts: lasts)))
             if chance.happens(percent: 50) { times.append(time + chance.number(0...lasts)) }
         }
@@ -62,7 +65,8 @@ struct Script {
             { .relabel($1, pod: pod(&$0)) },
             { .hold($1, pod: pod(&$0)) }, { .crashContainer($1, pod: pod(&$0)) }, { _, app in .evict(app) },
             { chance, _ in .drain(node: node(&chance)) }, { chance, _ in .deleteNode(node(&chance)) },
-            { $0.happens(percent: 30) ? .deleteNamespace : .deploy($1) }, { _, _ in .claimAddress }
+            { $0.happens(percent: 30) ? .deleteNamespace : .deploy($1) }, { _, _ in .claimAddress },
+            { .forceDelete($1, pod: pod(&$0)) }
         ]
     }
 
@@ -85,7 +89,8 @@ struct Script {
         }
         let kill: Draw<Fault> = { chance, _ in .kill(role(&chance), afterWrites: chance.index(below: 8)) }
         return [
-            lag, lag, lag, kill, kill, { _, _ in .election }, { _, _ in .holdCommits },
+            lag, lag, lag, kill, kill, { _, _ in .election },
+            { chance, _ in .holdCommits(afterWrites: chance.index(below: 4)) },
             { chance, _ in .cutOff(role(&chance)) }, { chance, _ in .stall(role(&chance)) },
             { chance, _ in .masterClock(role(&chance), ahead: clockError(&chance)) },
             { chance, _ in .nodeClock(node(&chance), ahead: clockError(&chance)) },

@@ -8,8 +8,10 @@ enum Action: Sendable {
     case roll(App, ImageKind)
     /// `policy` is the propagation policy. The app's Service is deleted too.
     case delete(App, policy: String)
-    /// `pod` counts among the app's pods, here and in the next three cases.
+    /// `pod` counts among the app's pods, here and in the next four cases.
     case deletePod(App, pod: Int)
+    /// Removes the object without waiting for its kubelet.
+    case forceDelete(App, pod: Int)
     /// Takes a pod from its controller by removing its label.
     case relabel(App, pod: Int)
     /// Adds a finalizer to a pod and deletes the pod.
@@ -38,8 +40,8 @@ enum Fault: Sendable {
     case cutOff(MasterRole)
     /// The master's disk hangs.
     case stall(MasterRole)
-    /// The disks of a majority hang, so nothing commits.
-    case holdCommits
+    /// The disks of a majority hang, so nothing commits. It begins after this many further writes of the loops.
+    case holdCommits(afterWrites: Int)
     /// Leadership moves although every master is well.
     case election
     /// The watches of one kind deliver nothing to the master's loops.
@@ -101,6 +103,7 @@ extension Action {
         case .roll(let app, let image): "a user gives \(app.name) a new image (\(image.rawValue))"
         case .delete(let app, let policy): "a user deletes \(app.name) (\(policy))"
         case .deletePod(let app, _): "a user deletes a pod of \(app.name)"
+        case .forceDelete(let app, _): "a user deletes a pod of \(app.name) by force"
         case .relabel(let app, _): "a user removes the label of a pod of \(app.name)"
         case .hold(let app, _): "a user adds a finalizer to a pod of \(app.name) and deletes the pod"
         case .crashContainer(let app, _): "a container of \(app.name) crashes"
@@ -119,7 +122,7 @@ extension Fault {
         case .kill(let role, let writes): "\(role.rawValue): killed after \(writes) further writes of the loops"
         case .cutOff(let role): "\(role.rawValue): cut off from the other masters"
         case .stall(let role): "\(role.rawValue): the disk hangs"
-        case .holdCommits: "the disks of a majority hang"
+        case .holdCommits(let writes): "the disks of a majority hang after \(writes) further writes of the loops"
         case .election: "leadership moves"
         case .lag(let role, let resource): "\(role.rawValue): the watch of \(resource.resource) lags"
         case .masterClock(let role, let ahead): "\(role.rawValue): the clock is off by \(secondsText(ahead))"

@@ -25,6 +25,8 @@ struct User: Sendable {
             await delete(app.resource, app.name, DeleteOptions(propagationPolicy: policy))
             await delete(.services, app.name)
         case .deletePod(let app, let pod): if let name = name(pod, of: app) { await delete(.pods, name) }
+        case .forceDelete(let app, let pod):
+            if let name = name(pod, of: app) { await delete(.pods, name, DeleteOptions(gracePeriodSeconds: 0)) }
         case .relabel(let app, let pod):
             // A StatefulSet could not replace the pod, because its name stays taken.
             guard app.resource != .statefulSets, let name = name(pod, of: app) else { return }

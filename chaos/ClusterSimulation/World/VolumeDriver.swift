@@ -32,8 +32,10 @@ struct VolumeDriver: Sendable {
             $0.annotations["volume.kubernetes.io/storage-provisioner"] == App.driver && !$0.isBeingDeleted
                 && $0["spec", "volumeName"] == nil && truth.get(.persistentVolumes, "pvc-\($0.uid)") == nil
         }
+        // As the usual sidecars do, the driver keeps a volume while it is attached.
+        let attached = truth.all(AttachedVolume.attachments).map { $0["spec", "source", "persistentVolumeName"] }
         let released = truth.all(.persistentVolumes).filter {
-            $0["status", "phase"] == "Released" && !$0.isBeingDeleted
+            $0.phase == "Released" && !$0.isBeingDeleted && !attached.contains(.string($0.name))
         }
         return wanted.map { Request(verb: .create, resource: .persistentVolumes, body: Self.volume(for: $0)) }
             + released.map { Request(verb: .delete, resource: .persistentVolumes, name: $0.name) }

@@ -7,7 +7,10 @@ extension World {
         case .kill(let role, let writes): await kill(role, afterWrites: writes, for: lasts)
         case .cutOff(let role): await change(role, for: lasts) { $0.store.isCutOff = $1 }
         case .stall(let role): await change(role, for: lasts) { $0.store.isStalled = $1 }
-        case .holdCommits: await during(lasts) { log.isHeld = $0 }
+        case .holdCommits(let writes):
+            await after(loopWrites: writes) { [log] in log.isHeld = true }
+            await pause(lasts - Self.triggerMax)
+            log.isHeld = false
         case .election: log.depose()
         case .lag(let role, let resource):
             await change(role, for: lasts) { master, isOn in
@@ -52,18 +55,26 @@ extension World {
         await during(time) { $0 ? worker.stop(losesPower: losesPower) : worker.start(in: self) }
     }
 
-    /// The masters die right after a write of the leader's loops, or after two seconds without so many writes.
-    private func kill(_ role: MasterRole, afterWrites writes: Int, for time: Milliseconds) async {
-        let victims = masters(role)
-        func strike() { for master in victims where !master.store.isStopped { master.kill() } }
+    /// A fault waits at most so long for the writes after which it begins.
+    private static let triggerMax: Milliseconds = 2000
+
+    /// Calls `begin` once: right after so many writes of the leader's loops, or after `triggerMax`. Returns after that time.
+    private func after(loopWrites writes: Int, _ begin: @escaping () -> Void) async {
         var left = writes
+        if left == 0 { begin() }
         masters(.leader)[0].loopWrote = {
             left -= 1
-            if left == 0 { strike() }
+            if left == 0 { begin() }
         }
-        if writes > 0 { await pause(min(time, 2000)) }
-        strike()
-        await pause(max(0, time - 2000))
+        await pause(Self.triggerMax)
+        if left > 0 { begin() }
+        left = 0
+    }
+
+    private func kill(_ role: MasterRole, afterWrites writes: Int, for time: Milliseconds) async {
+        let victims = masters(role)
+        await after(loopWrites: writes) { for master in victims where !master.store.isStopped { master.kill() } }
+        await pause(time - Self.triggerMax)
         for victim in victims {
             guard let place = masters.firstIndex(where: { $0 === victim }) else { continue }
             masters[place] = MasterProcess(self, on: victim.machine)

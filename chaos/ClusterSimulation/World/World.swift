@@ -10,7 +10,7 @@ import NetPKI
 final class World: @unchecked Sendable {
     static let webhookSeconds: Int64 = 5
     /// After the last fault the cluster must settle within this time. Back-offs of containers and Jobs take most of it.
-    private static let settleMax: Milliseconds = 1_200_000
+    private static let settleMax: Milliseconds = 900_000
     /// A settled cluster is watched for so long.
     private static let quietLength: Milliseconds = 25_000
 
