@@ -1,6 +1,6 @@
-// Storage is asynchronous: what must be durable goes out as a `Save`, its completion comes back as an input, and only
-// then are the votes and acknowledgements released that depend on it. A leader's own save is one of the votes for a
-// commit.
+// Raft's asynchronous storage interface. Data that must be durable goes out as a `Save`, and `saved` reports its
+// completion. Only then are the votes and acknowledgements that depend on it released. A leader's own save counts
+// toward the commit quorum like a follower's acknowledgement.
 
 extension RaftCore {
     /// The save with this id, and all before it, are durable.
@@ -80,7 +80,7 @@ extension RaftCore {
 
 extension RaftCore {
     /// The next save, when there is something to save. Held messages are released when it is done; without a new save,
-    /// after the last one under way.
+    /// after the last one in progress.
     mutating func takeSave() -> Save? {
         let isInstalled = installing == nil || saves.contains { $0.snapshot == installing }
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
@@ -117,7 +117,7 @@ extension RaftCore {
         return entries
     }
 
-    /// A save has been under way for too long.
+    /// A save has been in progress for too long.
     var isSaveStalled: Bool { saveAge >= UInt64(settings.saveStallTicks) }
 
     var saveAge: UInt64 { saves.first.map { ticks - $0.startTick } ?? 0 }

@@ -1,6 +1,6 @@
-// Snapshots between replicas, a piece at a time: the receiver asks for each next piece, so a lost one is simply asked
-// for again. The sender holds an immutable state; the receiver tells Raft only when it has everything, and swaps when
-// the disk has it.
+// Transfers snapshots between replicas in chunks. The receiver requests each chunk, and requests a lost one again. The
+// sender reads from an immutable state. The receiver informs Raft once it has all chunks, and switches to the new state
+// once that is on disk.
 import Raft
 
 struct SnapshotSender: Sendable {
@@ -41,7 +41,7 @@ extension ReplicaCore {
     /// `isRepair`: the receiver has the log; it lacks a state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
         senders.removeAll { $0.peer == peer }
-        // A replica that joined lately may not have applied enough to know the members at its applied index.
+        // A replica that joined recently may not have applied enough to know the members at its applied index.
         guard !lacksState, let configuration = raft.configuration(at: state.appliedIndex), !configuration.voters.isEmpty
         else {
             return raft.snapshotSent(to: peer, through: nil)
@@ -150,7 +150,7 @@ extension ReplicaCore {
         decline(chunk, peer)
     }
 
-    /// Declines a snapshot. One that is being received from another sender goes on.
+    /// Declines a snapshot. One that is being received from another sender continues.
     private mutating func decline(_ chunk: SnapshotChunk, _ peer: PeerID) {
         output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: chunk.transfer, next: nil)))
     }

@@ -1,10 +1,10 @@
-// The store as published to other threads than the replica's loop.
+// Shares the latest snapshot of the store between the replica's event loop and readers on other threads.
 import KVCore
 
 /// The snapshot for readers on other threads.
 struct Published: Sendable {
     private(set) var snapshot: StoreSnapshot
-    /// A reader has taken the present snapshot.
+    /// A reader has taken the current snapshot.
     private(set) var wasRead = false
     private static let none = StoreSnapshot()
 

@@ -1,5 +1,4 @@
-// A thread that runs jobs one after the other: blocking work (the disk) goes here, so that the loop never blocks. It
-// has no state of its own; the owner confines a job's data to it.
+// A thread that runs jobs in order. Blocking disk work runs here, so that the event loop never blocks.
 import Glibc
 import Synchronization
 import System
@@ -15,7 +14,7 @@ final class WorkerThread: Sendable {
     private let ended: Semaphore
 
     /// `name`: shown by the system's tools; at most 15 bytes. `niceness`: as in Linux; threads with a lower one get the
-    /// processor first.
+    /// CPU first.
     init(_ name: String, niceness: Int32 = 0) {
         wakeups = Semaphore()
         ended = Semaphore()
@@ -41,7 +40,7 @@ final class WorkerThread: Sendable {
     /// For the threads on which heartbeats, votes and acknowledgements depend: the process may have many others.
     static let urgent: Int32 = -10
 
-    /// Sets the name that tools show for the present thread; otherwise they show that of its creator.
+    /// Sets the name that tools show for the current thread; otherwise they show that of its creator.
     private static func setName(_ name: String) {
         let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }
@@ -49,8 +48,8 @@ final class WorkerThread: Sendable {
         close(file)
     }
 
-    /// Applies to the present thread only, since 0 means that in Linux. Threads that it creates, such as those that run
-    /// tasks, start with 0 and not with less. A refusal by the system does no harm.
+    /// On Linux, ID 0 means the calling thread only. Threads that it creates start with niceness 0. If the call fails,
+    /// no harm is done.
     static func setNiceness(_ niceness: Int32) {
         let resetsOnFork: Int32 = 0x4000_0000
         var usual = sched_param()

@@ -1,6 +1,6 @@
-// Impersonation for some requests only. The right to impersonate has two parts: to be somebody, by a verb of the mode
-// (`impersonate:user-info` on `users`), and to do in that role what the request asks (`impersonate-on:user-info:list`
-// on `pods`). Modes, verbs and limits are upstream's. Pure.
+// Constrained impersonation, with Kubernetes' modes, verbs and limits. The caller needs two permissions: one to assume
+// the identity (`impersonate:user-info` on `users`), and one for the action under that identity
+// (`impersonate-on:user-info:list` on `pods`). No I/O.
 import API
 import Objects
 
@@ -22,8 +22,8 @@ enum ImpersonationMode: String {
         return Names.dnsSubdomain(name).isEmpty ? name : nil
     }
 
-    /// The modes in which a caller may try to become `wanted`. Nodes and service accounts have fixed groups: a caller who
-    /// asks for others needs the older verb `impersonate`.
+    /// The modes in which a caller may try to become `wanted`. Nodes and service accounts have fixed groups: a caller
+    /// who asks for others needs the older verb `impersonate`.
     static func all(for wanted: UserInfo, caller: UserInfo) -> [ImpersonationMode] {
         let hasOnlyName = wanted.uid.isEmpty && wanted.groups.isEmpty && wanted.extra.isEmpty
         if let node = node(wanted.name) {
@@ -39,7 +39,7 @@ enum ImpersonationMode: String {
 /// The checks of one mode.
 struct ConstrainedImpersonation {
     private static let group = "authentication.k8s.io"
-    /// From so many values on, one check for all of them comes first.
+    /// With this many values or more, a single wildcard check is tried first.
     private static let manyMin = 4
 
     let mode: ImpersonationMode
@@ -53,7 +53,7 @@ struct ConstrainedImpersonation {
         self.reader = reader
         var caller = caller
         if mode == .associatedNode {
-            // The right is the same on every node, so that authorizers do not see on which one the caller runs.
+            // The permission does not name the node, so authorizers do not see which node the caller is on.
             caller.extra = ["authentication.kubernetes.io/associated-node-keys": caller.extra.keys.sorted()]
         }
         self.caller = caller

@@ -1,5 +1,5 @@
-// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for
-// each. `tern doctor` gathers the reports; these rules only read them. Pure.
+// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for each.
+// `tern doctor` gathers the reports; these rules only read them. No I/O.
 import API
 
 /// The result of one check.
@@ -9,7 +9,7 @@ package struct Finding: Hashable, Sendable {
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
-    /// An upgrade may go on in spite of the trouble.
+    /// An upgrade may continue in spite of the trouble.
     package var allowsUpgrade = false
 
     package init(_ subject: String, _ trouble: String? = nil, remedy: String? = nil) {
@@ -28,7 +28,7 @@ package struct MasterFacts: Sendable {
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
-    /// nil: it does not tell its time.
+    /// The metrics reveal the cause and the remedy of most failed checks.
     package var clock: ClockDifference?
 
     package init(name: String, host: String, metrics: MetricsText? = nil, unready: String? = nil) {
@@ -58,7 +58,7 @@ package enum ServicePlace: Sendable {
         let unit = "tern-\(role.rawValue)"
         return switch self {
         case .machines: "on \(address): systemctl restart \(unit); its log: journalctl -u \(unit)"
-        case .development: "tern restart \(name); its log: .tern/log/\(name).log"
+        case .development: "tern restart \(name); if it is dead: tern start \(name); its log: .tern/log/\(name).log"
         }
     }
 }
@@ -202,7 +202,7 @@ package enum Diagnosis {
 
     // MARK: - Nodes and pods
 
-    /// The masters have not heard of the node for too long.
+    /// Whether the node has sent no heartbeat for too long.
     package static func isSilent(_ node: JSON) -> Bool {
         (node["status", "conditions"]?.elements ?? []).contains {
             $0["type"]?.string == "Ready" && $0["status"]?.string == "Unknown"
@@ -235,7 +235,7 @@ package enum Diagnosis {
         }
     }
 
-    /// Two machines that report as one node; `events`: those that name them.
+    /// Finds two machines that act as one node, from the events that report them.
     package static func twins(_ events: [JSON]) -> [Finding] {
         events.map { event in
             let node = event["involvedObject", "name"]?.string ?? ""
@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Pods that have failed permanently are their owners' concern.
+    /// Permanently failed pods are left to their owners.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

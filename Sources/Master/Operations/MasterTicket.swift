@@ -1,5 +1,5 @@
-// The API objects for a master that will join: the encrypted identity, and the permission of one token to read it. The
-// token's Secret owns them, so that they are deleted when the token expires. Pure.
+// The API objects that let a new master join: a Secret with the cluster's encrypted CAs and keys, and the permission
+// for one join token to read it. The token's Secret owns them, so they are deleted when the token expires. No I/O.
 import API
 
 package enum MasterTicket {
@@ -7,7 +7,7 @@ package enum MasterTicket {
     package static let secondsDefault: Int64 = 2 * 3600
     package static let member = "identity"
 
-    /// Why a token for masters may not live as long as this; 0: for ever.
+    /// Why a token for masters may not live as long as this; 0: forever.
     package static func problem(seconds: Int64) -> String? {
         seconds > 0
             ? nil

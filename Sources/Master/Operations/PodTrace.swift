@@ -1,6 +1,6 @@
-// The creation of one pod as a list of steps with times: client, API server, store, scheduler, kubelet, sandbox,
-// network, image, container, status. Put together from the journals of the masters, the kubelet's record, the pod
-// itself and its events. Steps that a restarted process lost come from the object, to the second. Pure.
+// Builds the timeline of a pod's creation for `tern trace pod`: client, API server, store, scheduler, kubelet, sandbox,
+// network, image, container, status. The sources are the masters' journals, the kubelet's record, the pod and its
+// events. Steps that were lost in a restart come from the pod object, with one-second precision. No I/O.
 import API
 
 package struct PodTrace: Sendable {
@@ -186,5 +186,14 @@ package struct PodTrace: Sendable {
             tree["remedy"] = .string(trouble.remedy ?? "")
         }
         return tree
+    }
+
+    /// A master's `tree` with a remedy that fits the cluster: masters do not know how its workers are started.
+    package static func adapted(_ tree: JSON, to place: ServicePlace) -> JSON {
+        let node = tree["node"]?.string ?? ""
+        guard place == .development, tree["remedy"]?.string == PodTrouble.restart(node) else { return tree }
+        var adapted = tree
+        adapted["remedy"] = .string(place.restart(.worker, name: node, address: node))
+        return adapted
     }
 }

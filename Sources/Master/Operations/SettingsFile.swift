@@ -1,5 +1,5 @@
-// The settings file of a service, read as systemd reads an `EnvironmentFile=` (systemd.exec(5)): blanks around names and
-// values, both kinds of quotes, continued lines and Windows line ends count for nothing. Pure.
+// Parses a file as systemd parses an `EnvironmentFile=` (systemd.exec(5)), including whitespace around names and
+// values, both kinds of quotes, continuation lines and CRLF line ends. No I/O.
 
 struct SettingsFile: Hashable, Sendable {
     struct Assignment: Hashable, Sendable {
@@ -75,8 +75,8 @@ struct SettingsFile: Hashable, Sendable {
 
     private enum Part { case begin, plain, quoted(by: UInt8) }
 
-    /// Reads to the end of the value's last line, where the position stays. Quotes count at the value's begin and behind
-    /// other quotes only.
+    /// Reads to the end of the value's last line, where the position stays. Quotes count at the value's begin and
+    /// behind other quotes only.
     private func readValue(_ position: inout Int) -> String {
         var value: [UInt8] = []
         /// Blanks behind it belong to the value only if more follows.

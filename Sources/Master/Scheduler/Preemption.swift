@@ -1,6 +1,6 @@
-// Preemption: which pods of lower priority must go so that a pod fits, and on which node that hurts least. Only a
-// plan; the shell deletes the victims and the pod waits for their end. A search holds all that it needs, so that it
-// runs beside the scheduler; its cost grows with the pods on the candidate nodes.
+// Preemption: finds the lower-priority pods that must be deleted so that a pod fits, and the node where that does the
+// least harm. It only plans; the caller deletes the victims, and the pod waits until they are gone. A search owns a
+// copy of its inputs, so it can run concurrently with scheduling.
 
 import API
 
@@ -42,7 +42,7 @@ package struct PreemptionSearch: Sendable {
         self.cycle = cycle
         self.refusals = refusals
         hasVictims = snapshot.hasPods(below: cycle.pod.priority)
-        // Holding the nodes makes the next change of the snapshot copy them.
+        // Holding the nodes would force a copy at the snapshot's next change.
         slots = hasVictims ? snapshot.slots : []
         nominated = snapshot.node(cycle.pod.nominatedNodeName)
     }
@@ -97,7 +97,7 @@ package struct PreemptionSearch: Sendable {
         }
     }
 
-    /// All pods of lower priority go; then those that may stay after all are put back, the most important first.
+    /// Removes all lower-priority pods, then adds back as many as still fit, the most important first.
     private func victims(on node: NodeState) -> [SchedulingPod]? {
         var trial = node
         var cycle = cycle
@@ -120,8 +120,8 @@ package struct PreemptionSearch: Sendable {
         return victims.isEmpty ? nil : victims
     }
 
-    /// Highest priority of a victim, then their sum, then how many, then how long the most important have run: the
-    /// least is best.
+    /// The cost of a preemption, lowest first: the victims' highest priority, then the sum of their priorities, then
+    /// their number, then how long the most important ones have run.
     private static func cost(_ victims: [SchedulingPod]) -> [Int64] {
         let highest = victims.map(\.priority).max() ?? 0
         let sum = victims.reduce(Int64(0)) { $0 &+ $1.priority &+ (1 << 31) }

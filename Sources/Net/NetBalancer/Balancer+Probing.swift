@@ -1,5 +1,6 @@
-// When backends are probed: rarely while no client waits; at once when a backend owes a client an answer for
-// `silenceMax`, or failed its last probe. Rounds follow one another, and each probes all backends at the same time.
+// Schedules the balancer's health probes. They are rare while no client waits, and immediate when a backend leaves a
+// client without a response for `silenceMax` or has failed its last probe. Rounds do not overlap, and each probes all
+// backends concurrently.
 import Glibc
 import NIOCore
 import NIOPosix
@@ -35,7 +36,7 @@ extension Balancer {
         if isSuspicious != false { watchSilence() }
     }
 
-    /// Probes now, unless a round is under way. `due`: when this round should have begun.
+    /// Probes now, unless a round is in progress. `due`: when this round should have begun.
     func startRound(due: NIODeadline? = nil) {
         let round: (backends: [Backend], limit: TimeAmount)? = state.withLock { state in
             guard !state.isStopped else { return nil }
@@ -75,7 +76,7 @@ extension Balancer {
             for backend in refusing { state.table.refused(backend) }
             let before = state.table.cutOff
             let failed = state.table.probed(answers)
-            // A doubt is resolved at once: a client may be waiting for a frozen master.
+            // A failed probe is repeated at once, because a client may be waiting for a frozen master.
             let pause =
                 state.table.isInDoubt
                 ? .milliseconds(1)
@@ -83,7 +84,7 @@ extension Balancer {
             let due = NIODeadline.now() + pause
             state.round = .waiting(listenGroup.next().scheduleTask(deadline: due) { [self] in startRound(due: due) })
             let cutOff = state.table.cutOff
-            // Without a leader anywhere all say it: the members are electing one, or most of them are lost.
+            // All masters report this when there is no leader: an election is running, or the majority is lost.
             return (failed, answers.values.contains(.healthy) ? cutOff.filter { !before.contains($0) } : [])
         }
         note(cutOff: cutOff)

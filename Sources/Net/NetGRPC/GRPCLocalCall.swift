@@ -1,6 +1,6 @@
-// A call that begins in this process and not on a connection: for interfaces that translate other protocols into
-// gRPC's messages. The service cannot tell the difference, so it needs no second implementation. Answers wait as the
-// service sent them until the owner takes them, and count as unread until then.
+// An in-process gRPC call, for gateways that translate other protocols into gRPC. To the service it looks like a call
+// from the network, so the service needs no second implementation. Responses are queued until the owner takes them, and
+// count as unread until then.
 import NIOCore
 import NIOHPACK
 import NetPKI
@@ -64,7 +64,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         if !isTaking { onAnswer() }
     }
 
-    /// The service is done with the call at once: its owner may never take the end.
+    /// Ends the call for the service at once, because the owner may never read the end.
     func abort() {
         guard let call, !call.isClosed else { return }
         waiting = [.finish(GRPCStatus(.resourceExhausted, "the answer is not read"), [])]

@@ -1,6 +1,5 @@
-// The limits that an authority's own certificate sets for those below it (RFC 5280 §4.2.1.9, §4.2.1.10): how many
-// authorities may stand between it and a leaf, and for which names they may sign. Pure. It must never accept on doubt: a
-// limit of a kind that is not known here refuses every name of that kind.
+// Enforces a CA certificate's path length and name constraints (RFC 5280 §4.2.1.9, §4.2.1.10). It fails closed: a
+// constraint of an unknown type rejects every name of that type. No I/O.
 import SwiftASN1
 import X509
 
@@ -21,9 +20,9 @@ struct AuthorityLimits {
         }
     }
 
-    /// `below`: the certificates from the leaf to the one that this authority signed.
+    /// `below`: the certificates from the leaf to the one that this CA signed.
     func check(_ below: [Certificate]) throws(PKIError) {
-        // Authorities that renewed themselves do not count.
+        // Self-issued CA certificates do not count toward the path length.
         let between = below.dropFirst().count { $0.subject != $0.issuer }
         if let authoritiesMax, between > authoritiesMax {
             throw .untrusted("x509: too many intermediates for path length constraint")

@@ -1,8 +1,8 @@
-// Checks the authorities that a configuration names for a server, before any connection uses them. Pure.
+// Validates a CA bundle from a configuration before any connection uses it. No I/O.
 import NIOSSL
 
 package enum AuthorityText {
-    /// Why a PEM text contains no authority, in the words of Go's client; nil: it contains one at least.
+    /// Why a PEM text contains no CA, in the words of Go's client; nil: it contains one at least.
     package static func problem(_ pem: String) -> String? {
         let blocks = blocks(pem)
         if blocks.isEmpty { return "unable to load root certificates: unable to parse bytes as PEM block" }

@@ -1,6 +1,5 @@
-// The interface between the kubelet and a container runtime. One implementation speaks CRI v1 (RuntimeClient.swift);
-// tests have others. Every call may fail, and none may be retried blindly: the next decision of a pod's
-// life tries again.
+// The protocol between the kubelet and a container runtime. `RuntimeClient` implements it with CRI v1, and tests have
+// fakes. Any call may fail, and none may be retried blindly: the pod's next sync decides what to do.
 
 /// Why the runtime refused or could not be asked. `code` is the gRPC status code.
 package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible {
@@ -12,12 +11,12 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
         self.message = message
     }
 
-    /// cri-dockerd passes on Docker's words, without the code.
+    /// cri-dockerd passes on Docker's message without the gRPC code.
     package var isNotFound: Bool { code == 5 || (code == 2 && message.contains("No such container")) }
     package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }
     package var description: String { message }
-    /// As upstream prints it in events.
+    /// As Kubernetes prints it in events.
     package var rpcDescription: String { "rpc error: code = \(Self.name(code)) desc = \(message)" }
 
     private static let names = [
@@ -35,7 +34,7 @@ package protocol ContainerRuntime: Sendable {
     func version() async throws(RuntimeError) -> RuntimeVersion
     func conditions() async throws(RuntimeError) -> [RuntimeCondition]
     func abilities() async throws(RuntimeError) -> RuntimeAbilities
-    /// The maker of the containers' control groups; nil when the runtime does not say.
+    /// The runtime's cgroup driver; nil if the runtime does not report it.
     func groupDriver() async throws(RuntimeError) -> GroupDriver?
     /// Returns the sandbox's id. `handler` is the RuntimeClass's handler, "" for the default.
     func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String
@@ -56,6 +55,10 @@ package protocol ContainerRuntime: Sendable {
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus
     func containerStats() async throws(RuntimeError) -> [ContainerStats]
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError)
+    /// Tells the runtime a resized pod's amounts. A runtime that does not implement the call counts as told.
+    func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError)
     /// Writes the container's state to an archive at `location`; 0 seconds: the runtime's own limit.
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError)
     func reopenLog(_ id: String) async throws(RuntimeError)

@@ -1,6 +1,6 @@
-// The plan of the overlay between nodes, as values: what each node says of itself in its Node, and what has to change in
-// the kernel when nodes do. A range of pod addresses a node and family; the tunnel endpoint's MAC follows from the pod
-// network, so that it needs no exchange.
+// Plans the pod overlay network: what each Node says about itself, and which kernel entries must change when nodes do.
+// Each node has one pod CIDR per IP family. The MAC of its tunnel endpoint is derived from its pod CIDR, so nodes need
+// not exchange it.
 import API
 
 /// A node as the overlay sees it.
@@ -41,7 +41,7 @@ package struct OverlayPeer: Hashable, Sendable {
         if podNetworks.isEmpty || addresses.isEmpty { return nil }
     }
 
-    /// Nil for what cannot stand in the 24 bits of a packet.
+    /// Nil for what cannot be in the 24 bits of a packet.
     package static func tunnelNumber(_ text: String) -> UInt32? {
         UInt32(text).flatMap { (1..<1 << 24).contains($0) ? $0 : nil }
     }

@@ -1,7 +1,7 @@
-// One service as elements of the table's maps and as chains with rules: kube-proxy's behaviour for cluster, external
-// and balancer addresses, node ports, traffic policies, source ranges and affinity. Pure. Only services with affinity,
-// source ranges or external policy `Local` need chains of their own. Addresses and ports that no Service may take over
-// are left out here.
+// Translates one Service into nftables map elements and chains, with kube-proxy's behaviour for cluster, external and
+// load balancer addresses, node ports, traffic policies, source ranges and affinity. Only Services with affinity,
+// source ranges or `externalTrafficPolicy: Local` need their own chains. Reserved addresses and ports are left out. No
+// I/O.
 import API
 import Network
 
@@ -143,7 +143,7 @@ package struct ServiceRules: Hashable, Sendable {
         elements[MapKey(map: map, address: address, transport: transport, port: port)] = value
     }
 
-    /// The answer where no endpoint can be used: a refusal only if there is none anywhere.
+    /// The verdict when no endpoint is usable. Packets are rejected only if the Service has no endpoint on any node.
     private static func silence(_ choice: EndpointChoice) -> MapValue {
         .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
     }

@@ -1,6 +1,6 @@
-// One worker: balancer, container runtime, kubelet, proxy, network and DNS in one process. It stops no container when
-// it stops: what runs on the node goes on, and the next start finds it.
-// `Files` belongs to what importers of this module need: its errors are thrown by many functions here.
+// Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
+// it stops no container, and the next start adopts those that are running. Importers of this module also need `Files`,
+// because many functions here throw its errors.
 @_exported import System
 import API
 import APIClient
@@ -86,7 +86,8 @@ package final class WorkerNode: Sendable {
             zone: shared, group: group, logger: logger)
     }
 
-    /// Runs until the task is cancelled or a part cannot go on. `started`: the node's addresses and its runtime answer.
+    /// Runs until the task is cancelled or a part cannot continue. `started`: the node's addresses and its runtime
+    /// answer.
     package func run(started: () -> Void = {}) async throws {
         let addresses = configuration.network
         for family in addresses.lackingFamilies {
@@ -219,6 +220,7 @@ package final class WorkerNode: Sendable {
         settings.build = configuration.build
         settings.listenHost = addresses.everyAddress
         settings.runtimeEndpoint = endpoint
+        settings.networkFile = NetworkFile(logger: logger).path
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)
         settings.clusterDomain = configuration.clusterDomain
         settings.allowedSysctls = configuration.allowedSysctls
@@ -315,7 +317,7 @@ package final class WorkerNode: Sendable {
     }
 
     /// `/healthz`, `/livez` and `/proxyMode` as kube-proxy has them. A port that is taken is reported, and the worker
-    /// goes on.
+    /// continues.
     private func startProxyHealth(_ host: String, _ port: Int) async -> HTTPServer? {
         let (services, started, isOwn) = (services, wallMilliseconds(), port == configuration.proxyStatusPort)
         let service = HTTPClosureService { request, response in

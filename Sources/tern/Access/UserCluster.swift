@@ -1,5 +1,5 @@
-// The cluster of the user's kubeconfig, reached with the user's own credentials: for commands that everyone with access
-// to the API may use, on any machine.
+// Connects to the cluster in the user's kubeconfig, with the user's own credentials. It serves commands that anyone
+// with API access may run, on any machine.
 import API
 import APIClient
 import ArgumentParser
@@ -19,6 +19,12 @@ struct UserClusterArguments: ParsableArguments {
     var context: String?
 
     func open() throws -> UserCluster { try UserCluster(try chosen()) }
+
+    /// A kubeconfig that `tern up` wrote leads to a development cluster.
+    func place() throws -> ServicePlace {
+        let isDevelopment = try paths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
+        return isDevelopment ? .development : .machines
+    }
 
     private func chosen() throws -> UserContext {
         let files = try paths().filter(Files.exists).map { path in

@@ -1,5 +1,6 @@
 // `tern master`: one master of a cluster, in the foreground.
 import API
+import Access
 import Admission
 import ArgumentParser
 import CLinux
@@ -168,12 +169,13 @@ struct MasterCommand: AsyncParsableCommand {
     /// Names settings that will not do what their operator expects.
     private func warn(_ logger: Logger) throws {
         for warning in access.audit.warnings { logger.warning("\(warning)") }
+        if let problem = OutboundProxy.ofEnvironment.problem { logger.warning("\(problem)") }
         if let (trouble, remedy) = try MachineAddress.problem(ofMaster: advertiseAddress) {
             logger.warning("\(trouble): \(remedy)")
         }
     }
 
-    /// Half of the processors serve connections: the store and the plans of writes have threads of their own.
+    /// Half of the CPUs serve connections: the store and the plans of writes have threads of their own.
     private static var threadCount: Int { min(max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2), 16) }
 
     private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {

@@ -1,10 +1,10 @@
-// New kubeconfigs for this machine's administrators after a change of keys.
+// Reissues this machine's administrator kubeconfigs after a key rotation.
 import Master
 import Operations
 import Worker
 
 extension Administrator {
-    /// Reissues this machine's files, after the cluster's authority has changed.
+    /// Reissues this machine's files, after the cluster's CA has changed.
     static func renewFiles(_ directory: String) throws {
         if let layout = try Layout.unlessInstalled(.master) { return try Cluster(layout: layout).renewClientFiles() }
         guard let master = try InstalledMaster.here() else { return }

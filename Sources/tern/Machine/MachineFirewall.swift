@@ -1,10 +1,10 @@
-// What `tern doctor` and `tern join` say about this machine's firewalls.
+// The checks and advice of `tern doctor` and `tern join` about this machine's firewalls.
 import API
 import Operations
 import Worker
 
 enum MachineFirewall {
-    /// Prints what is wrong, and the commands against it.
+    /// Prints the problems and the commands that fix them.
     static func tell(_ settings: ServiceFlags) {
         for finding in findings(settings) {
             guard let trouble = finding.trouble else { continue }

@@ -1,4 +1,4 @@
-// The program that has a port which a service of this machine needs: an old k3s or etcd, or a container.
+// Finds the program that occupies a port which a Tern service needs, such as an old k3s or etcd, or a container.
 import API
 import CLinux
 import Glibc
@@ -14,7 +14,8 @@ struct PortHolder {
     private var program = "another program"
     private var service: String?
 
-    /// The first one in the way of a service with these settings; nil: its ports are free, or are its own.
+    /// The first program that blocks a service with these settings; nil if its ports are free or held by the service
+    /// itself.
     static func first(_ settings: ServiceFlags) throws -> PortHolder? {
         for (host, port) in places(settings) where try isTaken(host, port) {
             let holder = try PortHolder(port)

@@ -1,5 +1,5 @@
-// The types of expressions. The checker infers them, environments declare variables with them, and libraries declare
-// functions with them. A value. The text of a type is upstream's, since clients see it in messages.
+// CEL types. The checker infers them, environments declare variables with them, and libraries declare functions with
+// them. Type names match Kubernetes', because clients see them in messages.
 
 package indirect enum CELType: Sendable, Hashable {
     /// The type is known only during the evaluation.
@@ -50,7 +50,7 @@ extension CELType: CustomStringConvertible {
         }
     }
 
-    /// The name that `type(x)` prints, also in upstream's messages about results: `google.protobuf.Timestamp`,
+    /// The name that `type(x)` prints, also in Kubernetes' messages about results: `google.protobuf.Timestamp`,
     /// `null_type`.
     package var declared: String {
         switch self {

@@ -1,6 +1,5 @@
-// Decides which requests are recorded, and in how much detail, by the file that kube-apiserver reads as
-// `--audit-policy-file` (`audit.k8s.io/v1`, kind Policy). Pure. The first rule that matches decides; requests that
-// match none are not recorded.
+// The audit policy (`--audit-policy-file`, `audit.k8s.io/v1`): decides which requests are recorded, and at which level.
+// The first matching rule decides; requests that match no rule are not recorded. No I/O.
 import API
 import Kinds
 import Objects
@@ -58,7 +57,7 @@ package struct AuditPolicy: Sendable {
             throw Problem(description: "must be a Policy of audit.k8s.io/v1")
         }
         var issues = Issues()
-        // Unknown fields are ignored, as in upstream.
+        // Unknown fields are ignored, as in Kubernetes.
         FileShape.auditPolicy.check(file, at: .root, refusesUnknown: false, &issues)
         let usual = Self.stages(file, at: "", &issues)
         let omits = file["omitManagedFields"] == true

@@ -1,6 +1,5 @@
-// The audit events of one request. The trail begins when the user is known, follows the answer, and ends exactly once:
-// with the answer, or when the client disconnects. Annotations come from authentication, authorization and built-in
-// admission.
+// The audit events of one request. The trail starts once the user is known, and ends exactly once: with the response,
+// or when the client disconnects. Authentication, authorization and admission add annotations to it.
 import API
 import NIOCore
 import NetHTTP
@@ -21,7 +20,7 @@ final class AuditTrail: Sendable {
         var isOver = false
     }
 
-    /// Requests whose answers go on: the beginning of the answer has an event of its own.
+    /// Long-running requests. The start of their response gets an event of its own.
     private static let streams: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
 
     private let decision: AuditDecision
@@ -40,8 +39,8 @@ final class AuditTrail: Sendable {
     /// The request leaves no events.
     func drop() { state.withLock { $0.isOver = true } }
 
-    /// Writes the first event. A request with wrong credentials has none. `then` is called when the request may go on;
-    /// its argument is false if it must not.
+    /// Writes the first event. A request with wrong credentials has none. `then` is called when the request may
+    /// continue; its argument is false if it must not.
     func begin(then: @escaping @Sendable (Bool) -> Void) {
         let isKnown = state.withLock { $0.event.isKnown }
         let isOmitted = !isKnown || decision.omitted.contains(.received)
@@ -55,7 +54,7 @@ final class AuditTrail: Sendable {
         }
     }
 
-    /// The whole answer is made; `send` sends it, as soon as the log allows it.
+    /// Records the complete response, and calls `send` as soon as the audit mode allows.
     func answered(
         _ request: AuditedRequest, _ code: Int, _ contentType: String, _ body: ByteBuffer,
         send: @escaping @Sendable () -> Void
@@ -96,8 +95,8 @@ final class AuditTrail: Sendable {
         if isFirst, attributes.verb == "watch" || Self.streams.contains(attributes.subresource) { write(.started) }
     }
 
-    /// The answer is complete, or the client has disconnected. Only the first call has an effect. `status`: the code of
-    /// the answer that was sent; nil: none was.
+    /// Ends the trail: the response is complete, or the client has disconnected. Only the first call has an effect.
+    /// `status` is the code that was sent, or nil if there was no response.
     func end(status: Int? = nil, then: @escaping @Sendable () -> Void = {}) {
         let isFirst = state.withLock { state -> Bool in
             guard !state.isOver else { return false }
@@ -112,7 +111,7 @@ final class AuditTrail: Sendable {
         if isFirst { write(.complete) { _ in then() } } else { then() }
     }
 
-    /// Ends the trail with the answer, whoever gives it.
+    /// Ends the trail when the response is sent, by whichever handler.
     func follow(_ response: HTTPResponseWriter) {
         response.onClose { [weak response] in self.end(status: response?.status) }
     }

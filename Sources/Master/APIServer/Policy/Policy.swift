@@ -1,5 +1,5 @@
-// The whole policy of a master, built from one configuration: authentication, authorization, admission and the kinds.
-// The server and the executable construct only this type. It reads no files and keeps no state but caches.
+// Assembles a master's authentication, authorization, admission and kinds from one configuration. The server and the
+// executable construct only this type. It reads no files, and its only state is caches.
 import API
 import Access
 import Admission
@@ -27,12 +27,12 @@ package struct PolicyConfiguration: Sendable {
     var isAnonymousAllowed: Bool
     /// The paths that anonymous clients may ask for, when they are allowed at all; empty: every one.
     var anonymousPaths: Set<String> = []
-    /// Tokens of outside issuers.
+    /// Tokens of external issuers.
     package var outsideTokens: OpenIDTokens?
     package var frontProxy = FrontProxySettings()
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil means Node and RBAC.
     package var authorizers: AuthorizerChain?
-    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; upstream's default.
+    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; Kubernetes' default.
     package var notReadyTolerationSeconds: Int64 = 300
     package var unreachableTolerationSeconds: Int64 = 300
     package var podSecurity = PodSecurityConfiguration()

@@ -1,12 +1,12 @@
-// Waiting for an object that a controller is about to make: a pod that is created right after its namespace needs the
-// account `default`. The create continues in any case, and admission decides about it.
+// Lets a create wait briefly for an object that a controller is about to create. For example, a pod in a brand-new
+// namespace needs the ServiceAccount `default`. After the wait the create proceeds in any case, and admission decides.
 import API
 import Admission
 import KVCore
 import Objects
 
 extension ResourceStore {
-    /// As long as upstream's admission looks for the account.
+    /// The same time that kube-apiserver's admission waits for the ServiceAccount.
     static let needsWaitedFor = Duration.seconds(2)
 
     func waitForNeeds(_ call: WriteCall, _ object: JSON) async {

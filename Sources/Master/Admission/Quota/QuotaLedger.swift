@@ -1,7 +1,7 @@
-// Keeps quotas exact while many objects are created at once. Each create carries the new usage in its own transaction,
-// guarded by the usage before it. The ledger knows the usage after the writes under way, so that the next create is
-// based on it and a thousand creates share a few rounds of the log. When a write fails, those based on it are planned
-// again.
+// Keeps ResourceQuota usage exact under concurrent creates. Each create updates the quota in its own transaction,
+// guarded by the previous usage. The ledger tracks the usage after all writes in flight, so the next create can build
+// on it without waiting, and a thousand creates share a few Raft rounds. When a write fails, the writes that built on
+// it are planned again.
 import API
 import KVCore
 import KVReplica
@@ -15,7 +15,8 @@ package final class QuotaLedger: Sendable {
         case done(Result<TxnResult, ProposeError>)
         /// The stored usage itself forbids the write.
         case refused(StatusError)
-        /// Writes under way would use up the quota, or change what this one depends on: wait for them.
+        /// Writes in flight would exhaust the quota, or change what this write depends on. The caller must wait for
+        /// them.
         case held
     }
 
@@ -25,10 +26,10 @@ package final class QuotaLedger: Sendable {
         var stored: [UInt8]
     }
 
-    /// The writes under way in a namespace, and the stored values after them.
+    /// The writes in flight in a namespace, and the stored values after them.
     private struct Chain {
         var values: [Key: Usage] = [:]
-        /// The keys that the writes under way change beside quotas. A write that depends on one of them waits, since
+        /// The keys that the writes in flight change beside quotas. A write that depends on one of them waits, since
         /// its failure would make all writes behind it fail too.
         var keys: Set<Key> = []
         var underWay = 0
@@ -36,7 +37,7 @@ package final class QuotaLedger: Sendable {
         var settled = Revision.zero
         var begun: UInt64 = 0
         var ended: UInt64 = 0
-        /// Raised when a write failed: the results of writes that were based on it do not count.
+        /// Incremented when a write fails, which invalidates the writes that built on it.
         var age = 0
         var waiting: [(after: UInt64, CheckedContinuation<Void, Never>)] = []
     }
@@ -85,7 +86,7 @@ package final class QuotaLedger: Sendable {
         return changes
     }
 
-    /// Adds the new usage to a transaction and proposes it behind those under way.
+    /// Adds the new usage to a transaction and proposes it behind those in progress.
     package func propose(_ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, fence: Term?) async -> Attempt
     {
         var age = 0
@@ -166,7 +167,7 @@ package final class QuotaLedger: Sendable {
         for waiting in ready { waiting.resume() }
     }
 
-    /// Returns when the writes that are under way now have ended.
+    /// Returns when the writes that are in progress now have ended.
     package func wait(_ namespace: String) async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isFree = chains.withLock { chains -> Bool in

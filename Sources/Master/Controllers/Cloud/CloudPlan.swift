@@ -1,5 +1,5 @@
-// The changes of objects that follow from a provider's answers: nodes get addresses, ids and labels, services their
-// ingress. Pure.
+// Turns a cloud provider's responses into object changes: addresses, IDs and labels for nodes, and ingress addresses
+// for Services. No I/O.
 
 import API
 
@@ -17,7 +17,7 @@ package enum CloudPlan {
         }
     }
 
-    /// Deletes only the version that was seen: a node that is alive after all has posted a new status.
+    /// Deletes only the observed version: a node that is still alive will have posted a new status.
     private static func removal(_ node: NodeView) -> [Change] {
         let text = "Deleting node \(node.name) because it does not exist in the cloud provider"
         return [

@@ -1,5 +1,5 @@
-// Certificate signing requests of kubelets: approves those that may have what they ask for, signs what is approved, and
-// deletes old requests. Keys and X.509 are elsewhere: the owner of the CA passes closures that read and sign a request.
+// The controller of CertificateSigningRequests: approves valid kubelet requests, signs approved requests, and deletes
+// old ones. It has no keys or X.509 code; the master passes in closures that parse and sign a request.
 
 import API
 
@@ -45,11 +45,12 @@ package enum CertificatePlan {
         guard let problem = foreignAddress(identity, node, taken, nodesAt) else {
             return .now(message: "Auto approving kubelet serving certificate of the node itself.")
         }
-        // A machine that joins waits for the answer; for a node that runs an administrator may still approve it.
+        // A joining machine waits for the decision. For a running node, an administrator may still approve the request.
         return isJoining ? .deny(message: problem) : nil
     }
 
-    /// A node serves under its own addresses. With any other it could impersonate another server.
+    /// A node's serving certificate may contain only its own addresses. With any other it could impersonate another
+    /// server.
     private static func foreignAddress(
         _ identity: RequestedIdentity, _ node: String, _ taken: TakenNames, _ nodesAt: (String) -> [String]
     ) -> String? {
@@ -67,7 +68,7 @@ package enum CertificatePlan {
         String(identity.commonName.dropFirst(SignerRules.nodePrefix.count))
     }
 
-    /// The node whose client certificate somebody else asks for: a machine that joins. nil: it is another request.
+    /// The node for which a joining machine requests a client certificate; nil for other requests.
     static func joiningNode(_ request: JSON, _ identity: RequestedIdentity) -> String? {
         guard request["spec", "signerName"]?.string == clientSigner,
             identity.commonName.hasPrefix(SignerRules.nodePrefix),
@@ -133,9 +134,9 @@ package enum CertificatePlan {
     }
 }
 
-/// The shell: asks, approves, signs.
+/// The controller loop that reviews, approves and signs requests.
 struct CertificateController: Sendable {
-    /// Between two looks at a request that nobody has decided.
+    /// The interval between checks of an undecided request.
     private static let openMilliseconds: Int64 = 60_000
 
     let authority: CertificateAuthority
@@ -168,7 +169,7 @@ struct CertificateController: Sendable {
         case nil: break
         }
         guard CertificatePlan.wantsSignature(request) else {
-            // The address that a node asks for may be free later.
+            // The requested address may become free later.
             let isOpen = lifetime > CertificatePlan.decidedMilliseconds
             return Performed(again: min(lifetime - age + 1000, isOpen ? Self.openMilliseconds : .max))
         }

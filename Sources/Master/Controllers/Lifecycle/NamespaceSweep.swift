@@ -1,7 +1,6 @@
-// Empties a namespace that is being deleted: first the pods, and when none is left everything else, resource by
-// resource; then the finalizer goes. So a pod keeps its secrets, policies and services until it has ended. Conditions
-// name the objects that still hold the namespace. The sweep itself talks to the API server; a pure function turns its
-// findings into conditions.
+// Empties a terminating namespace: first the pods, then all other resources, and finally removes the finalizer.
+// Deleting pods first lets them keep their Secrets, policies and Services until they have stopped. The namespace's
+// conditions report the objects that remain.
 
 import API
 
@@ -22,11 +21,11 @@ package struct Remainder: Sendable, Hashable {
         self.error = error
     }
 
-    /// The namespace cannot go yet.
+    /// Whether this resource still blocks the deletion of the namespace.
     var isInTheWay: Bool { count > 0 || !error.isEmpty }
 }
 
-/// The conditions of a namespace under deletion. Pure.
+/// The conditions of a namespace under deletion. No I/O.
 package enum NamespaceConditions {
     /// `unavailable`: `GROUP/VERSION` of the groups whose resources cannot be known now.
     package static func make(_ remainders: [Remainder], unavailable: [String] = [], now: Int64) -> [JSON] {
@@ -77,7 +76,7 @@ package enum NamespaceConditions {
             + "APIs: \(texts.joined(separator: ", "))"
     }
 
-    /// `pods.` or `deployments.apps`, as upstream writes resources here.
+    /// `pods.` or `deployments.apps`, as Kubernetes writes resources here.
     private static func dotted(_ resource: GroupVersionResource) -> String { "\(resource.resource).\(resource.group)" }
 }
 
@@ -113,7 +112,7 @@ struct NamespaceSweep: Sendable {
         for served in order where !remainders.contains(where: \.isInTheWay) {
             for resource in served { remainders.append(await empty(resource, namespace.name, leader)) }
         }
-        // Objects that cannot be seen may be left in the namespace.
+        // The namespace may still contain objects of unavailable API groups.
         let unavailable = served.unavailable()
         let conditions = NamespaceConditions.make(remainders, unavailable: unavailable, now: leader.now())
         var changes = report(namespace, conditions)
@@ -126,7 +125,7 @@ struct NamespaceSweep: Sendable {
         return performed
     }
 
-    /// Short at first; a namespace that has been held for minutes is looked at every few seconds.
+    /// The retry delay: short at first, and a few seconds once the namespace has been blocked for minutes.
     static func wait(_ namespace: JSON, now: Int64) -> Int64 {
         let since = Timestamp.milliseconds(namespace["metadata", "deletionTimestamp"]?.string ?? "") ?? now
         return min(max(now &- since, 0) / 8 + 250, 8_000)

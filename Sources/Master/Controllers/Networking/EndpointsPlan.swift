@@ -1,4 +1,4 @@
-// The Endpoints object of a service: addresses grouped by the ports that they have, ready and not ready. Pure.
+// Computes the Endpoints object of a Service: its ready and not-ready addresses, grouped by their ports. No I/O.
 
 import API
 
@@ -9,8 +9,8 @@ package enum EndpointsPlan {
     private static let overCapacity = "endpoints.kubernetes.io/over-capacity"
     private static let headless = "service.kubernetes.io/headless"
 
-    /// `service` is nil when it is gone; `existing` is the Endpoints object of the same name. `isLeft`: a Service that is
-    /// gone had it, whoever wrote it.
+    /// `service` is nil when it is gone; `existing` is the Endpoints object of the same name. `isLeft`: a Service that
+    /// is gone had it, whoever wrote it.
     package static func changes(
         _ service: JSON?, pods: [PodView], existing: JSON?, isLeft: Bool = false, now: Int64
     ) -> [Change] {

@@ -1,11 +1,10 @@
-// Daemon sets: one pod on each node that takes it. A pod is bound by node affinity to its node's name and goes through
-// the scheduler. Updates replace old pods within maxUnavailable (or maxSurge); ControllerRevisions keep the history
-// for `kubectl rollout`. Pure: the set, its pods, its revisions, the nodes and the time in, changes out. Each node is
-// judged once, so that the cost grows with the nodes and the pods, not with their product.
+// The DaemonSet controller's logic: one pod on each eligible node. Each pod has a node affinity for its node and is
+// placed by the scheduler. Updates respect maxUnavailable or maxSurge, and ControllerRevisions keep the history for
+// `kubectl rollout`. Each node is evaluated once, so the cost is linear in nodes plus pods. No I/O.
 
 import API
 
-/// A node as one daemon set sees it.
+/// A node and its pods, from the point of view of one DaemonSet.
 struct DaemonPlace {
     let node: NodeView
     /// A pod should run here.
@@ -15,7 +14,7 @@ struct DaemonPlace {
     /// The set's pods for this node; finished ones that are being deleted are left out.
     let pods: [PodView]
 
-    /// Pods that neither ended nor are being deleted, those on the node first, then the oldest first.
+    /// Pods that are neither finished nor terminating: scheduled ones first, then the oldest first.
     let alive: [PodView]
 
     init(_ node: NodeView, _ fit: (runs: Bool, stays: Bool), _ pods: [PodView]) {
@@ -36,7 +35,7 @@ package struct DaemonPlan: Sendable {
     static let generationLabel = "pod-template-generation"
     static let generationAnnotation = "deprecated.daemonset.template.generation"
     static let burstMax = 250
-    /// The age at which a failed pod is replaced, so that a node that refuses the pod is not asked again and again.
+    /// The minimum age at which a failed pod is replaced, so that a node that rejects the pod is not flooded.
     static let failedRestMilliseconds: Int64 = 10_000
 
     let daemons: JSON
@@ -111,7 +110,7 @@ package struct DaemonPlan: Sendable {
         delete(surplus)
     }
 
-    /// Pods that ended where one should run: they go, and the next round makes new ones.
+    /// Deletes finished pods on nodes that should run one. The next round creates new ones.
     private mutating func ended(on place: DaemonPlace) -> [PodView] {
         var ended: [PodView] = []
         for pod in place.pods where pod.isFinished && !pod.isBeingDeleted {
@@ -138,8 +137,8 @@ package struct DaemonPlan: Sendable {
         delete(strays.filter { $0.isActive && $0.nodeName.isEmpty }.sorted { $0.key < $1.key })
     }
 
-    /// All but the oldest; while surging, an old and a new pod may stand side by side as long as the old one is ready
-    /// and the new one not available yet.
+    /// The duplicate pods of a node: all but the oldest. During a surge, an old and a new pod may coexist while the old
+    /// one is ready and the new one is not yet available.
     private func doubles(_ alive: [PodView]) -> [PodView] {
         guard alive.count > 1 else { return [] }
         guard surge > 0 else { return Array(alive.dropFirst()) }
@@ -178,6 +177,6 @@ package struct DaemonPlan: Sendable {
 }
 
 extension PodView {
-    /// The node that a daemon pod is for: where it runs, or where its affinity sends it.
+    /// The node of a daemon pod: the one that it runs on, or the one that its affinity selects.
     var targetNode: String { nodeName.isEmpty ? affinityNode : nodeName }
 }

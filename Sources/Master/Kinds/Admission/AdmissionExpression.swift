@@ -1,5 +1,5 @@
-// The expressions of policies and webhooks: the variables that they may read, and their evaluation within a budget.
-// Messages are upstream's, since clients see them in refusals.
+// The CEL expressions of admission policies and webhooks: their variables, and their evaluation within a cost budget.
+// Error messages match Kubernetes', because clients see them.
 import API
 import CEL
 
@@ -36,7 +36,7 @@ package struct AdmissionExpression: Sendable {
         }
     }
 
-    /// The result, or upstream's message about the failure. Throws when the budget is used up.
+    /// The result, or Kubernetes' message about the failure. Throws when the budget is used up.
     package func evaluate(
         _ bindings: [String: CELBinding], _ budget: inout UInt64
     ) throws(OutOfBudget) -> Result<CELValue, EvaluationError> {

@@ -1,4 +1,4 @@
-// Jobs. The server makes the selector: each job finds its pods by its own uid.
+// Validation and update rules of Jobs. The server generates the selector, which matches the Job's pods by its uid.
 import API
 import Objects
 
@@ -31,7 +31,7 @@ struct JobKind: StoredKind {
         for label in [Self.oldNameLabel, Self.nameLabel] where labels[label] == nil { labels[label] = job.name }
         for label in [Self.oldUIDLabel, Self.uidLabel] where labels[label] == nil { labels[label] = job.uid }
         job["spec", "template", "metadata", "labels"] = JSON(labels)
-        // As its defaults make it of the stored job.
+        // A Job without labels gets those of its template, as defaulting would do for the stored Job.
         if job.labels.isEmpty { job["metadata", "labels"] = JSON(labels) }
         if job["spec", "selector", "matchLabels", Self.uidLabel] == nil {
             job["spec", "selector", "matchLabels", Self.uidLabel] = .string(job.uid)

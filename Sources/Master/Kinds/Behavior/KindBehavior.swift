@@ -1,4 +1,5 @@
-// The interface of kinds.
+// The protocol through which the API server calls kind-specific logic: preparation, validation, allocation and
+// deletion. It corresponds to a REST strategy in kube-apiserver.
 import API
 import KVCore
 import Objects
@@ -14,8 +15,7 @@ package protocol KindBehavior: Sendable {
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]
-    /// Allocations and other effects that must stand in the same transaction; called after validation; throws a
-    /// refusal.
+    /// Allocations and other effects that must be in the same transaction; called after validation; throws a refusal.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError)
     func warnings(_ write: WriteRequest) -> [String]
     /// Whether PUT creates an absent object (Lease, Role, Endpoints, Event, ...).

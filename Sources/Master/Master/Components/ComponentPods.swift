@@ -1,5 +1,5 @@
-// The components of masters and workers as pods of kube-system, in the form in which kubelets mirror static pods:
-// `kube-apiserver-m1`. Their status is what the program of that host reports. Pure.
+// Builds the pods in kube-system that represent the components of masters and workers, such as `kube-apiserver-m1`.
+// They look like mirror pods, and their status is what the host's `tern` process reports. No I/O.
 import API
 import Controllers
 
@@ -36,7 +36,7 @@ package struct ComponentPods: Sendable {
         case create(JSON)
         /// A pod with its new status.
         case report(JSON)
-        /// Ends a deletion, for which a kubelet would be waited; the pod is created again.
+        /// Completes a deletion that would otherwise wait for a kubelet. The pod is then recreated.
         case remove(name: String, uid: String)
     }
 
@@ -45,7 +45,7 @@ package struct ComponentPods: Sendable {
     /// `now`: in RFC 3339.
     package init(now: String) { self.now = now }
 
-    /// The names of pods that are missing or do not show the present state of their host. `pod` gives what a cache has.
+    /// The names of pods that are missing or do not show the current state of their host. `pod` gives what a cache has.
     package func outdated(_ hosts: [ComponentHost], _ pod: (_ name: String) -> PodView?) -> Set<String> {
         var names: Set<String> = []
         for host in hosts {
@@ -150,8 +150,8 @@ package struct ComponentPods: Sendable {
         }
     }
 
-    /// The part of a status that makes a write necessary. The node controller makes the pods of an unready node
-    /// unready, in their conditions alone.
+    /// The status fields whose change requires a write. The node controller marks the pods of an unready node as not
+    /// ready, but only in their conditions.
     private static func facts(_ status: JSON) -> [JSON?] {
         let container = status["containerStatuses"]?.elements.first
         let ready = status["conditions"]?.elements.first { $0["type"] == "Ready" }

@@ -15,10 +15,12 @@ package struct AccessSettings: Sendable {
     package var plugins = PluginChoice()
     package var eventLimits: [EventLimit] = []
     package var frontProxy = FrontProxySettings()
-    /// PEM of the authorities of front proxies; nil: the cluster's own.
+    /// PEM of the CAs of front proxies; nil: the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
-    /// Priority and fairness.
+    /// For issuers and webhooks outside the cluster.
+    package var outboundProxy = OutboundProxy()
+    /// Whether API Priority and Fairness is enabled.
     package var isFair = true
     package var readsMax = 4000
     package var writesMax = 2000
@@ -36,6 +38,7 @@ package struct AccessSettings: Sendable {
 
     func apply(to settings: inout APIServerConfiguration) {
         settings.audit = audit
+        settings.outboundProxy = outboundProxy
         settings.isFair = isFair
         settings.readsInFlightMax = readsMax
         settings.writesInFlightMax = writesMax

@@ -1,5 +1,5 @@
-// HorizontalPodAutoscalers of `autoscaling/v1` know one metric, the CPU. All other members of `autoscaling/v2` become
-// annotations, with the names that upstream gives it, so that a client of the old version loses nothing. Pure.
+// Converts HorizontalPodAutoscalers between `autoscaling/v1` and `v2`. Version 1 has only a CPU target, so all other
+// fields of v2 are kept in Kubernetes' standard annotations, and a v1 client loses nothing. No I/O.
 import API
 
 enum AutoscalerConversion {
@@ -45,7 +45,7 @@ enum AutoscalerConversion {
         var annotations = given.annotations
         func take(_ name: String) -> JSON? {
             guard let text = annotations.removeValue(forKey: prefix + name) else { return nil }
-            // An annotation that is no valid JSON is dropped, as upstream does.
+            // An annotation that is no valid JSON is dropped, as Kubernetes does.
             do { return try JSON.parse(text) } catch { return nil }
         }
         var metrics = (take("metrics")?.elements ?? []).map { newMetric($0, "target") }

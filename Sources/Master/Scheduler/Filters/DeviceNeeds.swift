@@ -1,5 +1,5 @@
-// Whether a pod's claims for devices let it run on a node: the node must reach the devices that claims have, and have
-// devices for the others (upstream's DynamicResources).
+// The scheduler's filter for ResourceClaims (DynamicResources in kube-scheduler). The node must reach the devices of
+// allocated claims, and must have free devices for the other claims.
 
 import API
 
@@ -19,7 +19,7 @@ package struct ClaimedDevices: Sendable {
 }
 
 struct DeviceNeeds: Sendable {
-    /// More requests and devices than this are refused: a search goes as deep.
+    /// The most requests and devices of a pod, which bounds the depth of the search.
     static let depthMax = 512
     /// The API's limit for the alternatives of a request. The first one scores this much, each later one 1 less.
     private static let alternativesMax = 8

@@ -1,9 +1,9 @@
-// Scores that look at the pods already there: spreading over nodes and zones, preferred affinity to other pods.
+// Scores that depend on the pods already on a node: spreading over nodes and zones, and preferred pod affinity.
 
 import API
 
 extension Scores {
-    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (upstream's
+    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (Kubernetes'
     /// default).
     func spreading() -> [Int64]? {
         let all = pod.constraints?.spread ?? []

@@ -1,4 +1,4 @@
-// The values of the client border: settings, request, response, errors. They must never hold a connection.
+// The public value types of the HTTP client: settings, request, response and errors. None of them holds a connection.
 import NIOCore
 import NIOHTTP1
 import NetPKI
@@ -97,6 +97,12 @@ package struct HTTPEndpoint: Sendable, Hashable {
     var dialled: (host: String, port: Int) {
         if let relay = via?.relay { return (relay.host, relay.port) }
         return (via?.host ?? host, via?.port ?? port)
+    }
+
+    /// The HTTP proxy on the way, as `host:port`; nil: there is none.
+    package var proxy: String? {
+        guard let relay = via?.relay, relay.tls == nil else { return nil }
+        return HTTPRoute(host: relay.host, port: relay.port).authority
     }
 
     /// `host:port` as the Host header wants it (without the default port).

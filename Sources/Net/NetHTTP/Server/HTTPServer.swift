@@ -1,5 +1,5 @@
-// The listener: binds, accepts with a limit, keeps track of its connections so that it can stop gracefully.
-// The event loops are the caller's. It must never leave a connection open after `stop`.
+// The HTTP server: binds a port, accepts connections up to a limit, and tracks them for a graceful shutdown. It runs on
+// the caller's event loops. After `stop`, no connection is left open.
 import Logging
 import NIOCore
 import NIOPosix
@@ -104,9 +104,9 @@ package final class HTTPServer: Sendable {
         return isAdmitted
     }
 
-    /// Asks all clients to go on with new connections, which may lead to another server. Answers under way are finished.
-    /// Requests that are refused on the old connections from now on, and were not carried out, are repeated by the
-    /// clients.
+    /// Asks all clients to continue with new connections, which may lead to another server. Answers in flight are
+    /// finished. Requests that are refused on the old connections from now on, and were not carried out, are repeated
+    /// by the clients.
     package func dismissClients() {
         let connections = state.withLock { Array($0.connections.values) }
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }

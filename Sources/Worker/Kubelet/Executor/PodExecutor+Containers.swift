@@ -1,6 +1,5 @@
-// Starting and stopping one container: image, configuration, creation, hooks. Event texts are upstream's.
-// Each start or kill is one straight line from top to bottom. It must never start a container whose configuration is
-// not complete.
+// Starts and stops one container: pulls the image, builds the configuration, creates the container and runs its hooks.
+// Event messages match the Kubernetes kubelet's. A container is never started with an incomplete configuration.
 import API
 import CRI
 import Logging
@@ -72,7 +71,7 @@ extension PodExecutor {
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await canRecurse(spec.json, context.pod))
-        // Volumes of the machine may lie on a dead network file system.
+        // Host volumes may be on an unresponsive network file system.
         var mounts = try await PatientThread.run("mount", "the volumes of \(spec.name)") {
             try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
         }
@@ -304,7 +303,7 @@ extension PodExecutor {
 
     // MARK: stop
 
-    /// The least time between SIGTERM and SIGKILL, also when the pod's grace period is over (upstream's figure).
+    /// The minimum time between SIGTERM and SIGKILL, even after the grace period has ended, as in Kubernetes.
     private static let graceSecondsMin: Int64 = 2
 
     func kill(

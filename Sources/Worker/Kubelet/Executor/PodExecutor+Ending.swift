@@ -1,5 +1,6 @@
-// Removes what is left of pods and containers: records of the runtime, volumes, logs, groups. A pod is over for the API
-// once none of its processes lives; records that the runtime or the kernel does not release are tried again after that.
+// Cleans up after pods and containers: runtime records, volumes, logs and cgroups. The API is told that a pod has ended
+// once none of its processes is alive. Anything that the runtime or the kernel cannot release yet is retried
+// afterwards.
 import API
 import CRI
 import Logging
@@ -89,7 +90,7 @@ extension PodExecutor {
         return await removeRemains(context)
     }
 
-    /// Records of the runtime, the pod's group, and at last our own record of it.
+    /// Removes the runtime's records, the pod's cgroup, and finally the kubelet's own record of the pod.
     func removeRemains(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {
@@ -117,19 +118,6 @@ extension PodExecutor {
         for name in try Files.list(configuration.containerLogsDirectory) {
             let link = configuration.containerLogsDirectory + "/" + name
             if Files.readLink(link)?.hasPrefix(directory + "/") == true { try Files.remove(link) }
-        }
-    }
-
-    func deleteFromAPI(_ context: PodContext) async -> PodOutcome {
-        let spec = context.spec
-        do throws(StatusError) {
-            try await PodStatusWriter(client: client).write(context.pod, known: .null, context.status)
-            try await client.delete(
-                .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))
-            return .deleted
-        } catch {
-            let isOtherPod = error.code == 409 && error.message.contains("UID")
-            return error.isNotFound || isOtherPod ? .deleted : .deleteFailed(message: error.description)
         }
     }
 }

@@ -1,5 +1,6 @@
-// Does what a pod's life asks for: each action becomes calls of the runtime, the file system and the API, and ends in
-// one outcome. It decides nothing and keeps nothing but the paths of volumes that it made.
+// Executes the actions that `PodLife` decides on. Each action becomes calls to the runtime, the file system and the
+// API, and ends in one outcome. The executor makes no decisions; its only state is the paths of the volumes that it
+// created.
 import API
 import CRI
 import Logging
@@ -191,7 +192,7 @@ package final class PodExecutor: Sendable {
         case .probe(let name, let id, let kind, let ip): return await probe(name, id, kind, ip, context)
         case .cleanUp: return await cleanUp(context)
         case .removeRemains: return await removeRemains(context)
-        case .deleteFromAPI: return await deleteFromAPI(context)
+        case .deleteFromAPI: return await PodStatusWriter(client: client).finish(context)
         case .event(let isWarning, let reason, let message, let container):
             tell(context, container, isWarning, reason, message)
             return .none
@@ -232,8 +233,8 @@ package final class PodExecutor: Sendable {
         registered.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
     }
 
-    /// Why a pod that is new here may not run on this node. Labels may be newer than the Node that is known: only a new
-    /// reading refuses a pod.
+    /// Why a new pod may not run on this node. The cached Node's labels may be stale, so a pod is rejected only after a
+    /// fresh read.
     private func placementRefusal(_ context: PodContext) async -> PodRefusal? {
         guard context.sandbox == nil, context.pod["status", "startTime"] == nil,
             let known = registered.withLock({ $0 }), let refusal = PodAdmission.placement(context.pod, known)
@@ -315,6 +316,7 @@ package final class PodExecutor: Sendable {
                     context.spec.uid, handler: handler, try await runtime.abilities())
             }
             try makeLogFolder(config.logDirectory)
+            try warnOfBandwidth(context)
             let id = try await run(config, handler: handler)
             let status = try await runtime.sandboxStatus(id)
             var sandbox = Sandbox()
@@ -329,6 +331,16 @@ package final class PodExecutor: Sendable {
         } catch {
             return .sandboxFailed(message: "\(error)")
         }
+    }
+
+    /// The runtime passes these annotations to a CNI plugin, which Tern's network has only if an operator added it.
+    private func warnOfBandwidth(_ context: PodContext) throws {
+        let keys = ["kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth"]
+        guard let key = keys.first(where: { context.pod.annotations[$0] != nil }), let file = configuration.networkFile,
+            Files.exists(file), try !Files.text(file).contains("\"bandwidth\"")
+        else { return }
+        let message = "the annotation \(key) has no effect: \(file) on this node has no plugin \"bandwidth\""
+        tell(context, nil, true, "BandwidthNotLimited", message)
     }
 
     /// Other handlers may have another driver, which is no fault of the node.

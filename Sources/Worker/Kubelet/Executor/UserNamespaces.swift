@@ -1,5 +1,5 @@
-// Gives pods with `hostUsers: false` their ranges of ids. Each range stands in its pod's directory, in upstream's
-// format, so that a new kubelet knows it; it is free again once the directory has been emptied.
+// Allocates user ID ranges to pods with `hostUsers: false`. Each range is stored in the pod's directory, in the
+// Kubernetes kubelet's format, so that it survives a restart. The range is free again once that directory is emptied.
 import API
 import CRI
 import Logging
@@ -13,7 +13,8 @@ package final class UserNamespaces: Sendable {
 
     private struct State {
         var ranges: UserRanges
-        /// Pods whose range cannot be read. Until they are gone no range is given: it could be one of theirs.
+        /// Pods whose recorded range is unreadable. Until they are gone no range is allocated, because it could be one
+        /// of theirs.
         var unclear: Set<String> = []
     }
 
@@ -62,7 +63,7 @@ package final class UserNamespaces: Sendable {
         }
     }
 
-    /// Takes over what an earlier kubelet gave these pods.
+    /// Takes over what a previous kubelet process gave these pods.
     package func restore(_ uids: [String]) {
         for uid in uids where Files.exists(path(uid)) {
             do {

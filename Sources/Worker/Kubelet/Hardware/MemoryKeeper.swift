@@ -1,5 +1,5 @@
-// Keeps the memory ledger on disk, in `<root>/memory_manager_state`, so that a kubelet that starts again knows which
-// NUMA nodes its containers have.
+// The memory manager's persistent state. It stores the assignments in `<root>/memory_manager_state`, so that a
+// restarted kubelet knows the NUMA nodes of its containers.
 import API
 import CRI
 import Logging
@@ -39,7 +39,7 @@ package final class MemoryKeeper: Sendable {
             var next = ledger
             for container in spec.takers { try next.give(container, of: spec, near: hints[container.name]) }
             guard next.grants != ledger.grants else { return }
-            // On disk first: memory that is not noted would be given away twice.
+            // Saved to disk first, or the memory could be allocated twice after a restart.
             try write(next)
             ledger = next
         }
@@ -76,7 +76,7 @@ package final class MemoryKeeper: Sendable {
 }
 
 extension MemoryGrant {
-    /// One block for each resource, with upstream's names.
+    /// One block for each resource, with Kubernetes' names.
     fileprivate var blocks: [JSON] {
         amounts.sorted { $0.key < $1.key }.map { resource, bytes in
             [

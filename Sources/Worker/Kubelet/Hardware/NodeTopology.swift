@@ -1,6 +1,5 @@
-// Gives a new pod what belongs to it alone: processors, memory of certain NUMA nodes, devices. With a topology policy
-// all of them come from the same nodes, and pods are served one after the other, because each choice depends on what is
-// left.
+// The topology manager: assigns exclusive CPUs, NUMA memory and devices to a new pod. With a topology policy they all
+// come from the same NUMA nodes, and pods are admitted one at a time, because each choice depends on what is left.
 import API
 import CRI
 import Logging
@@ -10,7 +9,7 @@ import PodStorage
 import Pods
 
 package final class NodeTopology: Sendable {
-    /// nil: containers share all processors.
+    /// nil: containers share all CPUs.
     package let cpus: ExclusiveCPUs?
     /// nil: containers get memory from any node.
     package let memory: MemoryKeeper?
@@ -37,7 +36,7 @@ package final class NodeTopology: Sendable {
         memory?.keep(pods)
     }
 
-    /// Sets the processors and the nodes of a container that is about to be made.
+    /// Sets the CPUs and the nodes of a container that is about to be made.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         cpus?.apply(to: &resources, uid, container)
         memory?.apply(to: &resources, uid, container)

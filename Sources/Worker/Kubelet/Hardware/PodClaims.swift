@@ -1,6 +1,6 @@
-// Devices that pods get through ResourceClaims: asks the drivers to prepare them before a pod's containers start, and
-// to release them when the last pod that uses a claim here has ended. Which device is whose was decided by the
-// scheduler.
+// The kubelet's part of dynamic resource allocation. It asks drivers to prepare a claim's devices before a pod's
+// containers start, and to release them when the last pod that uses the claim here has ended. The scheduler has already
+// allocated the devices.
 import API
 import Logging
 import NodeHost
@@ -15,7 +15,7 @@ package final class PodClaims: Sendable {
     private struct State {
         /// By uid of the claim.
         var records: [String: ClaimRecord] = [:]
-        /// Releases under way in the background.
+        /// Releases in progress in the background.
         var releases: [String: Task<Void, Never>] = [:]
         /// Why claims are not released yet, as logged, and when the next try is.
         var problems: [String: (text: String, retryAt: Nanoseconds)] = [:]
@@ -26,7 +26,7 @@ package final class PodClaims: Sendable {
     private let drivers: ClaimDrivers
     private let logger: Logger
     private let state = Mutex(State())
-    /// One call for a claim after the other.
+    /// Serializes the driver calls for each claim.
     private let turns = Turns()
 
     init(rootDirectory: String, client: any ObjectClient, drivers: ClaimDrivers, logger: Logger) {
@@ -36,7 +36,8 @@ package final class PodClaims: Sendable {
         self.logger = logger
     }
 
-    /// Reads the notes of an earlier kubelet. The pods of one that cannot be read have their claim prepared again.
+    /// Reads the notes of a previous kubelet process. The pods of one that cannot be read have their claim prepared
+    /// again.
     package func restore() throws {
         for path in try ClaimRecord.notes(in: directory) {
             do {
@@ -60,7 +61,7 @@ package final class PodClaims: Sendable {
         // No driver is called before all are known to be there: a pod that cannot start is removed without them.
         for driver in Set(claims.flatMap(\.drivers)) { try drivers.check(driver) }
         for claim in claims {
-            // Not in the claim's turn: claims that share a device would wait for each other.
+            // This runs outside the claim's lock, or claims that share a device would deadlock.
             await awaitReleases(before: claim)
             try await turns.pass(claim.uid) { try await self.prepare(claim, for: pod.uid) }
         }

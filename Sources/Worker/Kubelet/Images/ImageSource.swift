@@ -1,5 +1,5 @@
-// Brings the image of a container: pull policy, credentials, and whether the pod may use an image that is on the node
-// already. Messages are upstream's.
+// Provides a container's image. It applies the pull policy, finds credentials, and checks whether the pod may use an
+// image that is already on the node. Messages match the Kubernetes kubelet's.
 import API
 import CRI
 import Logging
@@ -15,12 +15,12 @@ package struct ImageError: Error, Sendable, Equatable {
 }
 
 package final class ImageSource: Sendable {
-    /// Tells of an event: isWarning, reason, message.
+    /// Records an event: isWarning, reason, message.
     package typealias Tell = @Sendable (Bool, String, String) -> Void
 
     private static let nodeConfigurationBytesMax = 1 << 20
     private static let leavingPause: Duration = .milliseconds(50)
-    /// Errors of runtimes that have a reason of their own, and upstream's words for them.
+    /// Errors of runtimes that have a reason of their own, and Kubernetes' messages for them.
     private static let causes = [
         ("RegistryUnavailable", "the registry is unavailable"),
         ("SignatureValidationFailed", "the signature validation failed")
@@ -160,7 +160,7 @@ package final class ImageSource: Sendable {
         return outcome
     }
 
-    /// Ids of all images. When the runtime does not say, every image counts as there before: none is removed then.
+    /// The IDs of all images. If the runtime does not respond, every image counts as preloaded, and none is removed.
     private func presentImages() async -> KnownImages {
         do throws(RuntimeError) { return .these(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
     }
@@ -197,7 +197,7 @@ package final class ImageSource: Sendable {
                         secret: secret.bytes, of: PullSecret(namespace: pod.namespace, name: name, uid: secret.uid))
                 }
             } catch {
-                // Like a secret that does not exist: the pull shows whether it was needed.
+                // Treated like a missing secret: the pull will show whether it was needed.
                 logger.info("a pull secret is not read", metadata: ["secret": "\(name)", "error": "\(error)"])
             }
         }
@@ -229,8 +229,9 @@ extension ImageSource {
         }
     }
 
-    /// Images that others brought to the node are for all pods; those that were pulled with a pod's credentials are
-    /// not. A container that had its image may have it again, also when the registry or the masters are away.
+    /// Whether a pod may use an image that is on the node. Preloaded images are open to all pods; those pulled with a
+    /// pod's credentials are not. A restarting container may reuse its image, even while the registry or the masters
+    /// are unreachable.
     private func isAllowed(
         _ image: Image, _ name: String, _ pod: JSON, _ earlier: @Sendable () async -> String?
     ) async -> Bool {
@@ -257,8 +258,7 @@ extension ImageSource {
         }
     }
 
-    /// Takes over pulls that an earlier kubelet did not see the end of: their images are open to pods that can pull
-    /// them.
+    /// Adopts pulls that a restart of the kubelet interrupted. Their images are open only to pods that can pull them.
     package func restore() async {
         do {
             for (note, name) in try pulled.withLock({ records throws(FileError) in try records.interrupted() }) {
@@ -276,8 +276,7 @@ extension ImageSource {
     /// This kubelet pulled the image, so that it may remove it.
     package func wasPulledHere(_ id: String) -> Bool { pulled.withLock { $0.contains(id) } }
 
-    /// Looks for images that may go. `body` gets a function that removes one, unless a container has come to need it
-    /// meanwhile.
+    /// Scans for removable images. `body` gets a function that removes one, unless a container has started to need it.
     package func collect(
         _ body: (_ remove: (Image) async throws(RuntimeError) -> Bool) async throws(RuntimeError) -> Void
     ) async throws(RuntimeError) {

@@ -1,6 +1,6 @@
-// Reports the pods that the API assigned to this node. While the API does not answer it reports nothing, and the pods
-// that run go on. It keeps no copy of them: `NodePods` holds them already. After a list, `NodePods` itself finds the pods
-// that the API no longer has, among them pods that an earlier kubelet started.
+// Watches the API for the pods that are assigned to this node. While the API is unreachable it reports nothing, and
+// running pods continue. It keeps no copy of the pods; `NodePods` has them, and after each list works out which ones
+// the API no longer has.
 import API
 import Logging
 import Pods
@@ -14,10 +14,10 @@ package enum PodNews: Sendable {
     case manifests([JSON], ManifestSource)
 }
 
-struct PodSource: Sendable {
+package struct PodSource: Sendable {
     private let follower: Follower<JSON>
 
-    init(
+    package init(
         client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodNews) -> Void
     ) {
         let scope = InformerScope(.pods, fieldSelector: "spec.nodeName=\(nodeName)")
@@ -38,5 +38,5 @@ struct PodSource: Sendable {
     @Sendable private static func own(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
 
     /// Runs until the task is cancelled.
-    func run() async { await follower.run() }
+    package func run() async { await follower.run() }
 }

@@ -1,6 +1,6 @@
-// Keeps the Node object: registers it, reports its status, and tells the network layer the pod CIDR. Its lease is
-// renewed apart from that (`NodeLease`). The node is ready only while the runtime and its network are. It must never
-// give up: the API may be away for hours.
+// Maintains the Node object: registers it, reports its status, and passes the pod CIDR to the network layer.
+// `NodeLease` renews the Lease separately. The node is ready only while the runtime and its network are. It retries
+// forever, because the API may be down for hours.
 import API
 import CRI
 import Logging
@@ -12,7 +12,7 @@ import System
 package final class NodeAgent: Sendable {
     /// How long a ready node stays ready while a kubelet that was started again has not seen its runtime.
     private static let startMax: Nanoseconds = .seconds(10)
-    /// Between two events about another machine that is the same node.
+    /// The interval between events about another machine that acts as this node.
     private static let twinEvery: Nanoseconds = .seconds(3600)
     private let configuration: KubeletConfiguration
     private let facts: MachineFacts
@@ -71,7 +71,7 @@ package final class NodeAgent: Sendable {
     }
 
     /// Empty until the node is registered.
-    var nodeUID: String { state.withLock { $0.nodeUID } }
+    package var nodeUID: String { state.withLock { $0.nodeUID } }
 
     // MARK: status
 
@@ -103,7 +103,7 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    /// Why the node is not ready, in upstream's words.
+    /// Why the node is not ready, worded as in Kubernetes.
     private func problem() async -> String? {
         do throws(RuntimeError) {
             let conditions = try await runtime.conditions()
@@ -134,7 +134,7 @@ package final class NodeAgent: Sendable {
             onNode(node)
             tellTwin(node, now)
             noteCIDRs(node)
-            // Its pods run on: an unready node would take them out of their Services.
+            // The node's pods keep running, and an unready node would remove them from their Services.
             if isStarting(now), NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
@@ -148,7 +148,7 @@ package final class NodeAgent: Sendable {
             tellReadiness(problem == nil, now)
             return .written
         } catch  where error.isConflict {
-            // Taints and the pod range are written by others at the same moment; the next look has them.
+            // Others write taints and the pod CIDR concurrently; the next read will have them.
             logger.debug("the node changed meanwhile", metadata: ["error": "\(error)"])
             return .missed
         } catch {
@@ -173,8 +173,8 @@ package final class NodeAgent: Sendable {
         events.record(reference, reason: reason, message: "Node \(name) status is now: \(reason)", through: client)
     }
 
-    /// A copied disk has the node's certificate too. Then each pod of the node runs on both machines, and the status that
-    /// this one wrote is replaced by the other's.
+    /// Reports that another machine acts as this node, for example from a cloned disk. Each pod then runs on both
+    /// machines, and they overwrite each other's status.
     private func tellTwin(_ node: JSON, _ now: Nanoseconds) {
         let boot = node["status", "nodeInfo", "bootID"]?.string ?? ""
         guard !boot.isEmpty, !facts.bootID.isEmpty, boot != facts.bootID else { return }
@@ -222,7 +222,7 @@ package final class NodeAgent: Sendable {
         return node
     }
 
-    /// Labels of the Node win over those of the flags: an administrator may have changed them.
+    /// The Node's labels take precedence over the flags, because an administrator may have changed them.
     private func tellOtherLabels(_ node: JSON) {
         for (key, value) in configuration.labels.sorted(by: { $0.key < $1.key }) where node.labels[key] != value {
             let command = "kubectl label node \(configuration.nodeName) --overwrite \(key)=\(value)"

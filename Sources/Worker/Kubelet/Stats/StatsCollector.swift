@@ -1,6 +1,5 @@
-// Collects the usage of this node's pods: groups of the kernel, network namespaces, the runtime's figures about
-// writable layers, and the disk. One collection serves all callers within a second. It must never block its callers on
-// a user's disk.
+// Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
+// and the disk. One collection serves all callers for a second. A slow user volume must never block a caller.
 import API
 import CRI
 import Logging
@@ -175,7 +174,7 @@ package final class StatsCollector: Sendable {
         return []
     }
 
-    /// The log and what rotation put aside; with Docker, the file of Docker's to which the log's name leads.
+    /// The size of the log and its rotated files. With Docker, the size of the file that the log links to.
     private static func logBytes(_ status: ContainerStatus) -> Int64? {
         let path = status.logPath
         guard !path.isEmpty else { return nil }

@@ -1,6 +1,6 @@
-// Decides which pods are evicted: those beyond limits of their own, and, when the node runs short of a resource, the
-// one that exceeds its requests most. A value: figures and the time go in, conditions and victims come out. Order,
-// messages and conditions are upstream's; critical pods are never victims.
+// The kubelet's eviction logic. It evicts pods that exceed their own storage limits and, when the node is short of a
+// resource, the pod that exceeds its requests most. Order, messages and conditions follow Kubernetes, and critical pods
+// are never evicted. No I/O: usage and time are arguments.
 import API
 import NodeHost
 import Pods
@@ -152,7 +152,7 @@ extension PodUsage {
 
 /// A pod's own limits for its data on the node's disk.
 enum StorageLimits {
-    /// The limit that the pod exceeds, in upstream's words; nil when it keeps its limits.
+    /// The limit that the pod exceeds, worded as in Kubernetes; nil when it keeps its limits.
     static func excess(of pod: PodUsage) -> String? { volume(pod) ?? whole(pod) ?? container(pod) }
 
     private static func volume(_ pod: PodUsage) -> String? {

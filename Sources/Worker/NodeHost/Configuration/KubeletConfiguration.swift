@@ -20,6 +20,8 @@ package struct KubeletConfiguration: Sendable {
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
     /// Why pods have no network; nil: they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
+    /// The CNI configuration that the worker writes. The file is absent if pods use another network.
+    package var networkFile: String?
     package var clusterDNS = ["10.96.0.10"]
     package var clusterDomain = "cluster.local"
     package var allowedSysctls = AllowedSysctls()
@@ -28,10 +30,10 @@ package struct KubeletConfiguration: Sendable {
     package var resolvedConf = "/run/systemd/resolve/resolv.conf"
     package var hostsFile = "/etc/hosts"
     package var cgroupMount = "/sys/fs/cgroup"
-    /// Pods' groups stand in `<cgroupRoot>/kubepods`.
+    /// Pods' groups are in `<cgroupRoot>/kubepods`.
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
-    /// The maker of containers' groups, for a runtime that does not say; nil: unknown.
+    /// The cgroup driver, for a runtime that does not say; nil: unknown.
     package var groupDriver: GroupDriver?
     /// systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
@@ -42,7 +44,7 @@ package struct KubeletConfiguration: Sendable {
     package var labels: [String: String] = [:]
     /// `key=value:Effect` split up; set when the node is created.
     package var taints: [(key: String, value: String, effect: String)] = []
-    /// Processors that no container gets for itself; nil: containers of all pods share all processors.
+    /// CPUs that no container gets for itself; nil: containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package var topology = TopologySettings()
@@ -111,7 +113,7 @@ extension KubeletConfiguration {
         makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
     }
 
-    /// The settings under upstream's names, as `/configz` shows them.
+    /// The settings with Kubernetes' names, as `/configz` shows them.
     package var shown: JSON {
         func time(_ nanoseconds: Nanoseconds) -> JSON { .string("\(nanoseconds / 1_000_000_000)s") }
         return [

@@ -1,5 +1,5 @@
-// The groups of the pods' QoS classes. The CPU weight of Burstable pods beside Guaranteed ones follows from the sum of
-// their requests; BestEffort pods get the CPU time that the others leave.
+// The cgroups of the QoS classes. The CPU weight of the Burstable class follows from the sum of its pods' requests;
+// BestEffort pods get the CPU time that is left.
 import API
 import CRI
 import Pods
@@ -23,12 +23,12 @@ package final class QualityGroups: Sendable {
         self.cgroups = cgroups
         let reserved = machine.reserved
         milliCPU = max(0, machine.milliCPU - reserved.milliCPU)
-        // A limit of an earlier start goes, too.
+        // This also removes a limit from an earlier start.
         memoryBytesMax = reserved.memoryBytes > 0 ? max(1, machine.memoryBytes - reserved.memoryBytes) : -1
         processesMax = max(1, machine.processesMax - reserved.processes)
     }
 
-    /// Does not wait for a change that is under way: systemd may take long.
+    /// Does not wait for a change that is in progress: systemd may take long.
     package func isShared(burstable amount: Int64, _ groups: PodGroups) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }

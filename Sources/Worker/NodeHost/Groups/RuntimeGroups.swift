@@ -1,5 +1,5 @@
-// The places of the pods' control groups as the runtime wants them now. It is asked at the start and again from time to
-// time, since its configuration may change while the worker runs.
+// Tracks the container runtime's cgroup driver, which determines the paths of pods' cgroups. The runtime is asked at
+// startup and then periodically, because its configuration may change.
 import CRI
 import Pods
 import Synchronization
@@ -40,7 +40,7 @@ package final class RuntimeGroups: Sendable {
         PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
     }
 
-    /// Asks the runtime, unless it answered lately.
+    /// Asks the runtime, unless it answered recently.
     package func look() async throws(RuntimeError) {
         guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
         let answer = try await runtime.groupDriver()

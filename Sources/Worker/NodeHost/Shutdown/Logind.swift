@@ -1,5 +1,5 @@
-// systemd's login manager, which shuts the machine down: it waits for programs that hold an inhibitor, for as long as
-// its settings allow, and tells everybody when a shutdown begins. Calls wait; make them on threads that may.
+// A client of systemd-logind. logind announces a shutdown, and delays it, up to its configured maximum, for programs
+// that hold an inhibitor lock. The calls block, so use a thread that may block.
 import Glibc
 import System
 
@@ -70,7 +70,7 @@ package struct Logind: Sendable {
         return ShutdownDelay(file: file)
     }
 
-    /// Every user of the machine may send such a signal: only the login manager's counts.
+    /// Any local user can send such a signal, so only logind's counts.
     private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
         let owner = try connection.callBus("GetNameOwner", .string(Self.service))
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text

@@ -1,5 +1,5 @@
-// The machine's processors, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of
-// the module works on these values. Reading must never fail a start: what is unreadable stays unknown.
+// The machine's CPUs, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of the
+// module works on these values. Reading must never fail a start: what is unreadable stays unknown.
 import API
 import Glibc
 import Pods
@@ -30,12 +30,12 @@ package struct MachineFacts: Sendable, Equatable {
     package var osImage = "Linux"
     package var architecture = "amd64"
     package var hasAppArmor = false
-    /// The folder `thermal_throttle` of each processor that has one.
+    /// The folder `thermal_throttle` of each CPU that has one.
     package var throttlingPaths: [String] = []
 
     package init() {}
 
-    /// Reads the machine; what cannot be read keeps its default.
+    /// The most paths that `throttlingPaths` lists.
     private static let throttlingPathsMax = 32
 
     package static func read(rootDirectory: String) -> MachineFacts {
@@ -130,7 +130,7 @@ package struct FileSystemRoom {
         return FileSystemRoom(found)
     }
 
-    /// Servers and programs behind a volume name any numbers, also the largest ones for "no limit".
+    /// A volume's server may report any numbers, including the maximum for "no limit".
     package init(_ found: statvfs) {
         func bytes(_ blocks: UInt) -> Int64 {
             let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)

@@ -1,5 +1,5 @@
-// The drivers of ResourceClaims on this node. `DriverRegistry` finds their sockets. The devices of a driver that stays
-// away are taken out of the API, since no pod could use them.
+// The DRA drivers (for ResourceClaims) that are registered on this node; `DriverRegistry` finds their sockets. When a
+// driver stays away, its ResourceSlices are deleted, because no pod could use its devices.
 import API
 import CRI
 import Logging
@@ -83,8 +83,8 @@ package final class ClaimDrivers: Sendable {
         for driver in all { await driver.channel.close() }
     }
 
-    /// Takes the devices of absent drivers out of the API. A kubelet that starts does it for all: it does not know yet
-    /// which drivers come back.
+    /// Deletes the ResourceSlices of absent drivers. A starting kubelet does this for all drivers, because it does not
+    /// know yet which will return.
     func wipe() async {
         let now = Clock.steady()
         for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {

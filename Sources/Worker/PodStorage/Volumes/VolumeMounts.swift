@@ -41,6 +41,9 @@ package struct VolumeMounts: Sendable {
                 throw ConfigurationError(
                     "cannot find volume \"\(name)\" to mount into container \"\(container["name"]?.string ?? "")\"")
             }
+            guard !volume.isDevice else {
+                throw ConfigurationError("volume \(name) has volumeMode Block, but is specified in volumeMounts")
+            }
             let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { known[$0] } }
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression
             var result = ContainerMount(
@@ -95,7 +98,7 @@ package struct VolumeMounts: Sendable {
         }
         do throws(FileError) {
             let root = try TenantDirectory(volume)
-            // Directories that are missing get the mode of the volume: a user that may write there may write here too.
+            // Missing directories get the volume's mode, so that a user who may write to the volume may write here too.
             let file = try root.open(subPath, making: mode_t(root.status?.permissions ?? 0o750))
             return try bind(file, "\(podDirectory)/volume-subpaths/\(name)/\(container)/\(index)")
         } catch {

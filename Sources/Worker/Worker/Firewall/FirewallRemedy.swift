@@ -1,6 +1,6 @@
-// The commands with which a machine's firewall passes packets of pods. An accepting rule counts only within the table
-// that drops: it belongs into the chain that drops, or to the program that manages this chain and would write it again.
-// Pure.
+// Generates the commands that make a machine's firewall accept pod traffic. An accept rule works only in the table that
+// drops the packets. So it must go into that chain, or be added through the program that manages the chain and would
+// otherwise overwrite it. No I/O.
 import API
 import Network
 
@@ -32,7 +32,7 @@ package struct FirewallRemedy: Hashable, Sendable {
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy
         }
         let names = chains.filter { $0.family == place.family && $0.table == place.table }.map(\.chain)
-        // firewalld has a table of its own, or chains in that of iptables.
+        // firewalld has its own table, or chains in that of iptables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
         let isOfIptables = place.family != "inet" && place.table == "filter"
@@ -44,7 +44,7 @@ package struct FirewallRemedy: Hashable, Sendable {
         let keeper = keeper(of: drop.place)
         switch keeper {
         case .firewalld:
-            // Both: the first is for the next start, the second for now.
+            // Two commands: one is permanent, and one takes effect now.
             let zone = ["--zone=trusted", "--add-source=\(pods)"]
             return [["firewall-cmd", "--permanent"] + zone, ["firewall-cmd"] + zone]
         case .ufw:

@@ -1,5 +1,6 @@
-// Ends what outlives a worker's program: containers, containerd, their mounts and cgroups, devices, routes and tables
-// of the pods' network. The program must have ended, or it starts everything again. Data on disks stay.
+// Removes everything that outlives the worker process: containers, containerd, their mounts and cgroups, and the
+// devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them. Data
+// on disk stays.
 import NodeHost
 import System
 import CRI
@@ -53,7 +54,7 @@ package struct WorkerRemains {
 
     private func endProcesses(_ graceSeconds: Int) -> [String] {
         let pods = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
-        // As a runtime stops containers: the first process of each is asked.
+        // As a runtime does, sends the signal to the first process of each container.
         for pid in ProcessTable.read().children(of: pods) { kill(pid, SIGTERM) }
         waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: pods).isEmpty }
         let runtime = "\(dataDirectory)/containerd/config.toml"

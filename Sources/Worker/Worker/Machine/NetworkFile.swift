@@ -1,5 +1,5 @@
-// The file from which the container runtime learns how to connect pods. Other programs add plugins to it: what they
-// wrote stays.
+// Writes the CNI configuration file that the container runtime reads. Plugins that other programs have added to it are
+// preserved.
 import Logging
 import Network
 
@@ -7,7 +7,7 @@ package struct NetworkFile: Sendable {
     package static let directory = "/etc/cni/net.d"
     private static let bytesMax = 1 << 20
 
-    private let path: String
+    let path: String
     private let logger: Logger
 
     package init(in directory: String = Self.directory, logger: Logger) {
