@@ -88,6 +88,28 @@ private struct PlainTexts: SchemaLanguage {
         #expect(JSONPath("spec.x") == nil && JSONPath(".a[") == nil)
     }
 
+    @Test func `paths of columns have escapes, slices, unions, descents and comparisons as in client-go`() throws {
+        let object: JSON = [
+            "labels": ["a.b/c": "x"], "list": [1, 2, 3, 4],
+            "items": [["n": 1, "id": "a", "tags": ["x.y": "t"]], ["n": 2, "id": "b"], ["id": "c==d"]]
+        ]
+        let cases: [(path: String, found: JSON)] = [
+            (#".labels['a\.b/c']"#, ["x"]), (".list[-1:]", [4]), (".list[:2]", [1, 2]), (".list[1:-1]", [2, 3]),
+            (".list[::2]", [1, 3]), (".list[3:1]", []), (".list[9:]", []), (".list[-9:]", []), (".list[3, 0]", [4, 1]),
+            (".items[0]['id','n']", ["a", 1]), (".items[-1:].id", ["c==d"]), ("..id", ["a", "b", "c==d"]),
+            (".items..n", [1, 2]), (".items[?(@.n>1)].id", ["b"]), (".items[?(@.n <= 1)].id", ["a"]),
+            (".items[?(@.id>='b')].n", [2]), (".items[?(@.n!=1)].id", ["b"]), (".items[?(@.n)].id", ["a", "b"]),
+            (".items[?(@.id!='c==d')].n", [1, 2]), (#".items[?(@.tags['x\.y']=="t")].id"#, ["a"]),
+            (".list[?(@<2)]", [1])
+        ]
+        for (path, found) in cases {
+            #expect(JSONPath(path)?.values(in: object) == found.elements, "\(path)")
+        }
+        for path in [".list[::0]", ".list[1:x]", ".list[1,]", ".a[?(@.b=1)]", ".a[?(@.b[?(@.c)])]", ".a..b..c"] {
+            #expect(JSONPath(path) == nil, "\(path)")
+        }
+    }
+
     @Test func `a configuration merges into a keyed list by the schema, and two appliers keep their own`() throws {
         let traits = CustomKind.Traits(
             definition: "ks.g", revision: 1, edition: "1", version: "v1", storageVersion: "v1", hasOneSchema: true)

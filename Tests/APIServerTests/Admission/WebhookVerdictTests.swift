@@ -47,6 +47,28 @@ import Testing
                 + "expected webhook response of admission.k8s.io/v1, Kind=AdmissionReview, got /, Kind=")
     }
 
+    /// Go writes a list without elements as `null`; the webhooks of Knative and Tekton answer so.
+    @Test(arguments: ["null", "[]"], ["v1", "v1beta1"])
+    func `a patch without operations changes nothing`(operations: String, version: String) throws {
+        let response: JSON = [
+            "uid": "u", "allowed": true, "patch": .string(Base64.encode(operations.utf8)), "patchType": "JSONPatch",
+            "warnings": .null, "auditAnnotations": .null, "status": .null
+        ]
+        let verdict = try read(response, version: version).get()
+        #expect(verdict.isAllowed && verdict.patch == .none)
+    }
+
+    /// As a failed call, the refusal would be ignored under `failurePolicy: Ignore`.
+    @Test(arguments: ["{}", "no JSON"])
+    func `a refusal counts although its patch cannot be decoded`(operations: String) throws {
+        var response: JSON = [
+            "uid": "u", "allowed": false, "patch": .string(Base64.encode(operations.utf8)), "patchType": "JSONPatch"
+        ]
+        #expect(try !read(response).get().isAllowed)
+        response["allowed"] = true
+        #expect(failure(read(response)).hasPrefix("received undecodable patch"))
+    }
+
     @Test func `the older version needs neither uid nor patch type`() throws {
         #expect(try read(["allowed": true, "patch": patch], version: "v1beta1").get().patch != nil)
     }
