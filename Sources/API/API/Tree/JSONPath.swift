@@ -1,40 +1,83 @@
-// Paths of printer columns: `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`, `.metadata.labels['a/b']`.
-// Read once when a definition comes. A path into something absent finds nothing.
+// Paths of printer columns: `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`, `.status.conditions[-1:]`,
+// `.metadata.labels['a\.b/c']`, in the syntax of client-go's `jsonpath`. Read once when a definition comes. A path into
+// something absent finds nothing.
 
 package struct JSONPath: Sendable, Hashable {
     private enum Step: Sendable, Hashable {
         case name(String)
         case index(Int)
+        case slice(start: Int?, end: Int?, stride: Int)
         case all
-        /// Elements whose member at a path equals (or does not equal) a value; nil: it is there.
-        case filter([String], JSON?, isEqual: Bool)
+        /// `..`: a value and all values below it.
+        case descent
+        case union([Step])
+        /// Elements that have a value at a path, which passes the comparison if there is one.
+        case filter([Step], Comparison?)
+    }
+
+    private struct Comparison: Sendable, Hashable {
+        enum Sign: String {
+            case equal = "==", different = "!=", less = "<", greater = ">", atMost = "<=", atLeast = ">="
+        }
+        var sign: Sign
+        var operand: JSON
+
+        func holds(for value: JSON) -> Bool {
+            switch sign {
+            case .equal: value == operand
+            case .different: value != operand
+            case .less: Self.precedes(value, operand)
+            case .greater: Self.precedes(operand, value)
+            case .atMost: value == operand || Self.precedes(value, operand)
+            case .atLeast: value == operand || Self.precedes(operand, value)
+            }
+        }
+
+        private static func precedes(_ left: JSON, _ right: JSON) -> Bool {
+            switch (left, right) {
+            case (.int(let left), .int(let right)): left < right
+            case (.double(let left), .double(let right)): left < right
+            case (.string(let left), .string(let right)): left.utf8.lexicographicallyPrecedes(right.utf8)
+            default: false
+            }
+        }
     }
 
     private static let stepsMax = 64
-    private var steps: [Step] = []
+    /// Unions and descents multiply the values that a path finds; the values beyond this number are dropped.
+    private static let valuesMax = 10_000
+    private let steps: [Step]
 
     /// Nil when the text is no path that is understood.
     package init?(_ text: String) {
-        var rest = text[...]
+        guard let steps = Self.steps(text[...], isInFilter: false) else { return nil }
+        self.steps = steps
+    }
+
+    /// A path has one descent at most, and a filter has no descent, union or filter: their cost would multiply.
+    private static func steps(_ text: Substring, isInFilter: Bool) -> [Step]? {
+        var steps: [Step] = []
+        var rest = text
         while let first = rest.first {
-            guard steps.count < Self.stepsMax else { return nil }
-            switch first {
-            case ".":
+            guard steps.count < stepsMax else { return nil }
+            if rest.hasPrefix("..") {
+                guard !isInFilter, !steps.contains(.descent) else { return nil }
                 rest = rest.dropFirst()
-                if rest.first == "*" {
-                    rest = rest.dropFirst()
-                    steps.append(.all)
-                    continue
-                }
+                steps.append(.descent)
+            } else if rest.hasPrefix(".*") {
+                rest = rest.dropFirst(2)
+                steps.append(.all)
+            } else if first == "." {
+                rest = rest.dropFirst()
                 let name = Self.name(&rest)
-                if name.isEmpty && !rest.isEmpty && rest.first != "[" { return nil }
                 if !name.isEmpty { steps.append(.name(name)) }
-            case "[":
-                guard let step = Self.bracket(&rest) else { return nil }
+            } else {
+                guard first == "[", let inner = bracket(&rest) else { return nil }
+                guard let step = isInFilter ? choice(inner) : selection(inner) else { return nil }
                 steps.append(step)
-            default: return nil
             }
         }
+        return steps
     }
 
     /// Up to the next separator that no backslash precedes.
@@ -52,33 +95,51 @@ package struct JSONPath: Sendable, Hashable {
         return name
     }
 
-    private static func bracket(_ rest: inout Substring) -> Step? {
-        var isQuoted: Character?
+    /// Takes a pair of brackets from the start of `rest`, and returns the text between them.
+    private static func bracket(_ rest: inout Substring) -> Substring? {
+        var quote: Character?
         var depth = 0
-        var end = rest.startIndex
         for index in rest.indices {
             let next = rest[index]
-            if let quote = isQuoted {
-                if next == quote { isQuoted = nil }
+            if quote != nil {
+                if next == quote { quote = nil }
             } else if next == "'" || next == "\"" {
-                isQuoted = next
+                quote = next
             } else if next == "[" {
                 depth += 1
             } else if next == "]" {
                 depth -= 1
-                if depth == 0 {
-                    end = index
-                    break
-                }
+                guard depth == 0 else { continue }
+                let inner = rest[..<index].dropFirst()
+                rest = rest[index...].dropFirst()
+                return inner
             }
         }
-        guard end > rest.startIndex else { return nil }
-        let inner = rest[rest.index(after: rest.startIndex)..<end]
-        rest = rest[rest.index(after: end)...]
-        if inner == "*" { return .all }
-        if let number = Int(inner) { return .index(number) }
-        if let text = quoted(inner) { return .name(text) }
-        return inner.hasPrefix("?(") && inner.hasSuffix(")") ? filter(inner.dropFirst(2).dropLast()) : nil
+        return nil
+    }
+
+    private static func selection(_ text: Substring) -> Step? {
+        if text.hasPrefix("?(") && text.hasSuffix(")") { return filter(text.dropFirst(2).dropLast()) }
+        let parts = text.split(separator: ",", omittingEmptySubsequences: false)
+        let choices = parts.compactMap { choice(trimmed($0)) }
+        guard choices.count == parts.count, choices.count <= stepsMax else { return nil }
+        return choices.count == 1 ? choices[0] : .union(choices)
+    }
+
+    private static func choice(_ text: Substring) -> Step? {
+        if text == "*" { return .all }
+        if let number = Int(text) { return .index(number) }
+        if let name = quoted(text) { return .name(name.filter { $0 != "\\" }) }
+        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+        guard (2...3).contains(parts.count), parts.allSatisfy({ $0.isEmpty || Int($0) != nil }) else { return nil }
+        let stride = parts.count == 3 ? Int(parts[2]) ?? 1 : 1
+        return stride > 0 ? .slice(start: Int(parts[0]), end: Int(parts[1]), stride: stride) : nil
+    }
+
+    private static func trimmed(_ text: Substring) -> Substring {
+        var rest = text.drop { $0 == " " }
+        while rest.last == " " { rest = rest.dropLast() }
+        return rest
     }
 
     private static func quoted(_ text: Substring) -> String? {
@@ -89,38 +150,57 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     private static func filter(_ text: Substring) -> Step? {
-        func path(_ text: Substring) -> [String]? {
-            let trimmed = text.filter { $0 != " " }
-            guard trimmed.hasPrefix("@.") else { return nil }
-            return trimmed.dropFirst(2).split(separator: ".").map(String.init)
+        let left = text.prefix { !"!<>=".contains($0) }
+        let path = trimmed(left)
+        guard path.first == "@", let steps = steps(path.dropFirst(), isInFilter: true) else { return nil }
+        if left.endIndex == text.endIndex { return .filter(steps, nil) }
+        let signs = text[left.endIndex...].prefix { "!<>=".contains($0) }
+        guard let sign = Comparison.Sign(rawValue: String(signs)) else { return nil }
+        let right = trimmed(text[signs.endIndex...])
+        do {
+            let operand = try quoted(right).map(JSON.string) ?? JSON.parse(String(right))
+            return .filter(steps, Comparison(sign: sign, operand: operand))
+        } catch {
+            return nil
         }
-        for (sign, isEqual) in [("==", true), ("!=", false)] {
-            guard let range = text.firstRange(of: sign) else { continue }
-            let given = text[range.upperBound...].drop { $0 == " " }
-            let value = String(given.reversed().drop { $0 == " " }.reversed())
-            guard let path = path(text[..<range.lowerBound]) else { return nil }
-            if let text = quoted(value[...]) { return .filter(path, .string(text), isEqual: isEqual) }
-            do { return .filter(path, try JSON.parse(value), isEqual: isEqual) } catch { return nil }
-        }
-        return path(text).map { .filter($0, nil, isEqual: true) }
     }
 
     /// The values at the path, in order.
-    package func values(in object: JSON) -> [JSON] {
-        var found = [object]
-        for step in steps {
-            switch step {
-            case .name(let name): found = found.compactMap { $0[name] }
-            case .index(let index):
-                found = found.compactMap { value in value[index < 0 ? value.elements.count + index : index] }
-            case .all: found = found.flatMap { $0.array ?? $0.object?.map(\.value) ?? [] }
-            case .filter(let path, let wanted, let isEqual):
-                found = found.flatMap(\.elements).filter { element in
-                    let value = element.value(at: path)
-                    return wanted == nil ? value != nil : (value == wanted) == isEqual
-                }
+    package func values(in object: JSON) -> [JSON] { Self.values(at: steps, in: object) }
+
+    private static func values(at steps: [Step], in object: JSON) -> [JSON] {
+        steps.reduce([object]) { found, step in
+            var next: [JSON] = []
+            for value in found where next.count < valuesMax { next += take(step, from: value) }
+            return next.count > valuesMax ? Array(next.prefix(valuesMax)) : next
+        }
+    }
+
+    private static func take(_ step: Step, from value: JSON) -> [JSON] {
+        switch step {
+        case .name(let name): return value[name].map { [$0] } ?? []
+        case .index(let index): return value[index < 0 ? value.elements.count + index : index].map { [$0] } ?? []
+        case .slice(let start, let end, let distance):
+            let all = value.elements
+            let bounds = [start ?? 0, end ?? all.count].map { $0 < 0 ? all.count + $0 : $0 }
+            guard bounds[0] >= 0, bounds[0] < bounds[1], bounds[1] <= all.count else { return [] }
+            return (bounds[0]..<bounds[1]).filter { ($0 - bounds[0]).isMultiple(of: distance) }.map { all[$0] }
+        case .all: return value.array ?? value.object?.map(\.value) ?? []
+        case .descent: return descent(from: value)
+        case .union(let choices): return choices.flatMap { take($0, from: value).prefix(valuesMax) }
+        case .filter(let path, let comparison):
+            return value.elements.filter { element in
+                values(at: path, in: element).contains { comparison?.holds(for: $0) ?? true }
             }
-            if found.isEmpty { return [] }
+        }
+    }
+
+    private static func descent(from value: JSON) -> [JSON] {
+        var found: [JSON] = []
+        var open = [value]
+        while found.count < valuesMax, let next = open.popLast() {
+            found.append(next)
+            open += take(.all, from: next).reversed()
         }
         return found
     }
