@@ -31,6 +31,8 @@ package enum Patch {
 
     /// RFC 6902; `warnings` gets the unknown members of operations.
     package static func json(_ patch: JSON, on object: JSON, warnings: inout [String]) throws(StatusError) -> JSON {
+        // Go writes a list without elements as `null`.
+        if patch.isNull { return object }
         guard case .array(let operations) = patch else {
             let text =
                 "error decoding patch: json: cannot unmarshal \(Go.jsonType(patch)) into Go value of type "

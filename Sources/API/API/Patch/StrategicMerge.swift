@@ -6,6 +6,8 @@ extension SchemaTable {
     /// The patched object; refuses with upstream's words.
     package func strategicMerge(_ patch: JSON, into object: JSON, as kind: GroupVersionKind) throws(StatusError) -> JSON
     {
+        // Go writes a map without elements as `null`.
+        if patch.isNull { return object }
         guard case .object(let changes) = patch else {
             throw Status.badRequest(
                 "json: cannot unmarshal \(Go.jsonType(patch)) into Go value of type map[string]interface {}")

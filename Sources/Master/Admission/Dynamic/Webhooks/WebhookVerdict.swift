@@ -52,7 +52,11 @@ package struct WebhookVerdict: Sendable, Hashable {
             guard let value = allowed.bool else { throw wrongType(allowed, "response.allowed", "bool") }
             verdict.isAllowed = value
         }
-        verdict.patch = try patch(response, version: version, isMutating: isMutating)
+        let patch = try patch(response, version: version, isMutating: isMutating)
+        if let patch, verdict.isAllowed { verdict.patch = try operations(patch) }
+        if version == "v1", verdict.patch != .none, let type = response["patchType"], type != "JSONPatch" {
+            throw WebhookFailure("unsupported patch type \(type.messageText)")
+        }
         for warning in response["warnings"]?.elements ?? [] {
             guard let text = warning.string else { throw wrongType(warning, "response.warnings", "string") }
             verdict.warnings.append(text)
@@ -81,7 +85,7 @@ package struct WebhookVerdict: Sendable, Hashable {
 
     private static func patch(
         _ response: JSON, version: String, isMutating: Bool
-    ) throws(WebhookFailure) -> JSON? {
+    ) throws(WebhookFailure) -> [UInt8]? {
         let text = try text(response, "patch")
         let type = response["patchType"].flatMap { $0.isNull ? nil : $0 }
         if version == "v1" {
@@ -97,21 +101,24 @@ package struct WebhookVerdict: Sendable, Hashable {
             }
         }
         if text.isEmpty || !isMutating { return nil }
-        if version == "v1", let type, type != "JSONPatch" {
-            throw WebhookFailure("unsupported patch type \(type.messageText)")
-        }
         guard let bytes = Base64.bytes(text) else {
             throw WebhookFailure("failed to call webhook: illegal base64 data in response.patch")
         }
+        return bytes
+    }
+
+    /// Nil: there are none. Go writes a list without elements as `null`.
+    private static func operations(_ bytes: [UInt8]) throws(WebhookFailure) -> JSON? {
         let undecodable = "received undecodable patch in webhook response"
         let operations: JSON
         do throws(JSONError) { operations = try JSON.parse(bytes) } catch {
             throw WebhookFailure("\(undecodable): \(error.message)")
         }
+        if operations.isNull { return .none }
         guard case .array(let list) = operations else {
             throw WebhookFailure("\(undecodable): json: cannot unmarshal \(Go.jsonType(operations)) into a patch")
         }
-        return list.isEmpty ? nil : operations
+        return list.isEmpty ? .none : operations
     }
 
     /// The answer to a client whose request the webhook refused.
