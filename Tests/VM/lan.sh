@@ -40,6 +40,11 @@ lan_port() { # a place on the switch for machine $1, with the first free address
   echo "$(lan_hardware "$1"),10.99.0.$last" >"$vm/dhcp/$1"
 }
 
+lan_move() { # the stopped machine $1 gets another address at its next start
+  echo "$(lan_hardware "$1"),10.99.0.$((50 + $(lan_address "$1" | cut -d. -f4)))" >"$vm/dhcp.part"
+  mv "$vm/dhcp.part" "$vm/dhcp/$1"
+}
+
 lan_unplug() { # the last machine switches everything off
   ip -n "$lan" link delete dev "$1" 2>/dev/null || true
   ip -n "$lan" -o link show master switch 2>/dev/null | grep -q . && return

@@ -1,6 +1,6 @@
 #!/bin/sh
 # `make test-install WHAT="debian13 ufw"`: a stranger's first hour on machines as people have them. Each row of the table is a
-# machine, or five (five.sh); WHAT chooses the rows that have all its words, `all` chooses every row.
+# machine, or several (five.sh, flannel.sh); WHAT chooses the rows that have all its words, `all` chooses every row.
 set -eu
 cd "$(dirname "$0")/../.."
 . Tests/VM/lan.sh
@@ -10,12 +10,16 @@ debian13 plain
 debian13 ufw
 debian13 firewalld
 debian13 nftables
+debian13 open-firewall
+debian13 new-address
 debian13 resolved
 debian13 docker
 debian13 containerd
 debian13 containerd-systemd
+debian13 crio
 debian13 1gib
 debian13 five
+debian13 flannel
 debian12 plain
 debian12 ufw
 debian12 firewalld
@@ -30,17 +34,28 @@ chosen=$(rows)
 for word in $*; do [ "$word" = all ] || chosen=$(echo "$chosen" | awk -v "word=$word" '$1 == word || $2 == word'); done
 [ -n "$chosen" ] || fail "no row has all of '$*'. The rows: $(rows | paste -sd, | sed 's/,/, /g')"
 
-machine=row
+machine() { # VERB ARGUMENT...: a failure ends the row, since `set -e` has no effect in a condition
+  verb=$1; shift
+  sh Tests/VM/machine.sh "$verb" row "$@" || exit
+}
+
 try_row() { # SYSTEM FEATURE
-  if [ "$2" = five ]; then exec sh Tests/VM/five.sh "$1" "$package" "$kubectl/kubectl"; fi
+  case $2 in five|flannel) exec sh "Tests/VM/$2.sh" "$1" "$package" "$kubectl/kubectl" ;; esac
   if [ "$2" = 1gib ]; then export MEMORY=1024; fi
-  sh Tests/VM/machine.sh start $machine "$1"
-  sh Tests/VM/machine.sh put $machine "$package" /opt/tern.deb
-  sh Tests/VM/machine.sh put $machine "$kubectl/kubectl" /usr/local/bin/kubectl
-  for image in hello pause; do sh Tests/VM/machine.sh put $machine "$vm/$image.tar" /opt/$image.tar; done
-  sh Tests/VM/machine.sh put $machine Tests/VM/stranger.sh /opt/stranger.sh
+  machine start "$1"
+  machine put "$package" /opt/tern.deb
+  machine put "$kubectl/kubectl" /usr/local/bin/kubectl
+  for image in hello pause; do machine put "$vm/$image.tar" /opt/$image.tar; done
+  if [ "$2" = crio ]; then for program in crio pinns; do machine put "$CRIO/$program" /usr/local/bin/$program; done; fi
+  machine put Tests/VM/stranger.sh /opt/stranger.sh
   # Only what systemd starts on a container counts for its limit.
-  sh Tests/VM/machine.sh run $machine "${MEMORY:+systemd-run --quiet --wait --pipe --setenv=HOME=/root} sh /opt/stranger.sh $2"
+  machine run "${MEMORY:+systemd-run --quiet --wait --pipe --setenv=HOME=/root} sh /opt/stranger.sh $2"
+  case $2 in open-firewall|new-address|crio) ;; *) return 0 ;; esac
+  echo "the machine loses its power, and starts again"
+  machine stop
+  if [ "$2" = new-address ]; then lan_move row; fi
+  machine start "$1"
+  machine run "sh /opt/stranger.sh $2 restarted"
 }
 
 tern_package() { # prints the package of the program; symbols are left out, since they make it slow to copy
@@ -64,12 +79,17 @@ package=$(tern_package)
 kubectl=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 sh Tests/Install/image.sh "$vm/hello.tar"
 IMAGE=registry.k8s.io/pause:3.6 START='["/bin/busybox", "sleep", "2147483647"]' sh Tests/Install/image.sh "$vm/pause.tar"
-trap 'sh Tests/VM/machine.sh remove $machine' EXIT
+trap 'sh Tests/VM/machine.sh remove row' EXIT
 trap 'exit 1' INT TERM
 failed=
 while read -r system feature; do
   echo "=== $system $feature"
-  sh Tests/VM/machine.sh remove $machine
+  if [ "$feature" = crio ] && [ -z "${CRIO:-}" ]; then
+    echo "left out: Debian has no CRI-O. CRIO=FOLDER names a folder with its programs crio and pinns"; continue
+  elif [ "$feature" = flannel ] && [ -z "${FLANNEL:-}" ]; then
+    echo "left out: FLANNEL=FOLDER names a folder with kube-flannel.yml and its images as *.tar"; continue
+  fi
+  sh Tests/VM/machine.sh remove row
   if (try_row "$system" "$feature") </dev/null; then echo "passed: $system $feature"; else failed="$failed, $system $feature"; fi
 done <<ROWS
 $chosen

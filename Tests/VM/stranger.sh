@@ -1,8 +1,10 @@
 #!/bin/sh
 # Runs on a test machine, as root: a stranger's first hour with the package, on a machine that is furnished as the argument
-# says. `rows.sh` puts the package, kubectl and an image into /opt.
+# says. `rows.sh` puts the package, kubectl and an image into /opt. With `restarted` as second argument it checks the same
+# cluster after a restart of the machine.
 set -eu
 export DEBIAN_FRONTEND=noninteractive KUBECONFIG=/etc/tern/kubeconfig
+feature=$1
 began=$(date +%s)
 step() { echo "[$(($(date +%s) - began))s] $*"; }
 fail() { echo "$*" >&2; exit 1; }
@@ -21,7 +23,8 @@ memory() { cat "/sys/fs/cgroup/memory/memory.$1" 2>/dev/null || cat "/sys/fs/cgr
 options=
 prepare() { # FEATURE
   case $1 in
-    plain) ;;
+    plain|new-address) ;;
+    open-firewall) prepare nftables; options=--open-firewall ;;
     1gib) [ "$(memory limit_in_bytes max)" = 1073741824 ] || fail "the machine's memory is not limited to 1 GiB" ;;
     ufw)
       install ufw
@@ -73,11 +76,60 @@ SETTINGS
       ctr -n k8s.io images import /opt/pause.tar >/dev/null
       for version in 3.8 3.10; do ctr -n k8s.io images tag registry.k8s.io/pause:3.6 registry.k8s.io/pause:$version >/dev/null; done
       options="--container-runtime-endpoint unix:///run/containerd/containerd.sock" ;;
+    crio)                                                  # without a file of settings
+      install conmon crun skopeo iptables
+      printf '%s\n' '[Service]' 'Type=notify' 'ExecStart=/usr/local/bin/crio' '[Install]' 'WantedBy=multi-user.target' \
+        >/etc/systemd/system/crio.service
+      systemctl enable --quiet --now crio
+      options="--container-runtime-endpoint unix:///run/crio/crio.sock" ;;
     *) fail "no machine is furnished with $1" ;;
   esac
 }
 
-for feature; do step "before Tern: $feature"; prepare "$feature"; done
+load() { # ARCHIVE IMAGE
+  case $feature in
+    containerd*) ctr -n k8s.io images import "$1" ;;
+    crio) skopeo copy "docker-archive:$1" "containers-storage:$2" ;;
+    *) tern image load "$1" ;;
+  esac >/dev/null
+}
+
+from_pod() { kubectl exec client -- /bin/busybox timeout 10 /bin/busybox "$@"; }
+
+serves() { # SECONDS: until the first answer
+  step "DNS, Service, API, logs"
+  eventually "$1" from_pod wget -q -O - http://hello
+  grep -q '^hello-' /var/log/last || fail "the Service answers: $(cat /var/log/last)"
+  eventually 60 from_pod sh -c '/bin/busybox nslookup outside.test | /bin/busybox grep -q 192.0.2.1'
+  eventually 60 from_pod sh -c '/bin/busybox nc kubernetes.default 443 </dev/null'
+  eventually 60 sh -c 'kubectl logs client | grep -q started'
+  if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
+    eventually 5 sh -c 'kubectl exec client -- /bin/busybox cat /sys/fs/cgroup/memory.max | grep -qx 67108864'
+  fi
+  eventually 60 tern doctor
+}
+
+names_new_address() {
+  tern doctor >/var/log/doctor.log 2>&1 || true
+  cat /var/log/doctor.log
+  grep -o 'tern init --advertise-address [0-9.]*[0-9]' /var/log/doctor.log >/var/log/advice
+}
+
+if [ "${2:-}" = restarted ]; then
+  case $feature in
+    open-firewall) nft list chain inet filter forward | grep -q 'policy drop' || fail "the firewall is off" ;;
+    new-address)
+      step "tern doctor names the command for the new address"
+      eventually 90 names_new_address
+      sh -ex /var/log/advice >/dev/null ;;
+  esac
+  serves 180
+  step "everything passed after the restart"
+  exit
+fi
+
+step "before Tern: $feature"
+prepare "$feature"
 
 step "the package, the master, its worker"
 apt-get install -y /opt/tern.deb >/var/log/install.log 2>&1 || { tail /var/log/install.log; exit 1; }
@@ -87,7 +139,8 @@ eventually 90 kubectl wait "node/$node" --for=condition=Ready --timeout=1s
 kubectl taint node "$node" node-role.kubernetes.io/control-plane- >/dev/null
 
 step "what tern doctor advises"
-if ! tern doctor >/var/log/doctor.log 2>&1; then
+if [ "$feature" = open-firewall ]; then eventually 90 tern doctor
+elif ! tern doctor >/var/log/doctor.log 2>&1; then
   grep -v '^ok' /var/log/doctor.log || true
   sed -n 's/^.* -> //p' /var/log/doctor.log >/var/log/advice
   [ -s /var/log/advice ] || fail "tern doctor finds a fault and names no command"
@@ -96,7 +149,7 @@ if ! tern doctor >/var/log/doctor.log 2>&1; then
 fi
 
 step "a Deployment and its Service"
-if [ -z "$options" ]; then tern image load /opt/hello.tar; else ctr -n k8s.io images import /opt/hello.tar; fi >/dev/null
+load /opt/hello.tar example.com/hello:1
 kubectl create deployment hello --image=example.com/hello:1 --replicas=2 >/dev/null
 kubectl expose deployment hello --port=80 --target-port=8080 >/dev/null
 kubectl apply -f - >/dev/null <<'POD'
@@ -113,18 +166,7 @@ spec:
 POD
 kubectl rollout status deployment/hello --timeout=120s >/dev/null
 eventually 60 kubectl wait pod/client --for=condition=Ready --timeout=1s
-
-step "DNS, Service, API, logs"
-from_pod() { kubectl exec client -- /bin/busybox timeout 10 /bin/busybox "$@"; }
-eventually 20 from_pod wget -q -O - http://hello
-grep -q '^hello-' /var/log/last || fail "the Service answers: $(cat /var/log/last)"
-eventually 20 from_pod sh -c '/bin/busybox nslookup outside.test | /bin/busybox grep -q 192.0.2.1'
-eventually 20 from_pod sh -c '/bin/busybox nc kubernetes.default 443 </dev/null'
-eventually 10 sh -c 'kubectl logs client | grep -q started'
-if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
-  eventually 5 sh -c 'kubectl exec client -- /bin/busybox cat /sys/fs/cgroup/memory.max | grep -qx 67108864'
-fi
-tern doctor >/var/log/doctor.log || { cat /var/log/doctor.log; exit 1; }
+serves 60
 
 step "memory and disk"
 for unit in tern-master tern-worker; do

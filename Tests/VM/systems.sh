@@ -1,7 +1,7 @@
 # The systems of test machines, each made once: a folder, and an image of it for virtual machines. To be sourced.
 # Machines have no way to the Internet: their apt finds these packages in its cache.
 packages="containerd runc containernetworking-plugins libnftables1 conntrack iproute2 util-linux busybox-static libstdc++6 libgcc-s1 \
-libsqlite3-0 zlib1g tzdata wget curl nftables iptables ufw firewalld systemd-resolved libnss-resolve docker.io"
+libsqlite3-0 zlib1g tzdata wget curl nftables iptables ufw firewalld systemd-resolved libnss-resolve docker.io conmon crun skopeo"
 
 suite_of() { # SYSTEM
   case $1 in
@@ -13,14 +13,19 @@ suite_of() { # SYSTEM
 
 make_system() { # SYSTEM
   suite=$(suite_of "$1") root=$vm/$1
-  [ ! -e "$root/made" ] || return 0
+  [ "$(cat "$root/made" 2>/dev/null)" != "$packages" ] || return 0
   echo "making $1: some minutes, once" >&2
   mkdir -p "$vm"
-  rm -rf "$root.part"
-  debootstrap --include=dbus,ca-certificates "$suite" "$root.part" >"$vm/$1.log" 2>&1 || fail "debootstrap failed: see $vm/$1.log"
-  furnish "$root.part" >>"$vm/$1.log" 2>&1 || fail "packages cannot be fetched: see $vm/$1.log"
-  : >"$root.part/made"
-  rm -rf "$root"; mv "$root.part" "$root"
+  # A mirror may drop a connection.
+  fetch_system "$suite" "$root.part" >"$vm/$1.log" 2>&1 || fetch_system "$suite" "$root.part" >>"$vm/$1.log" 2>&1 \
+    || { tail -n 10 "$vm/$1.log" >&2; fail "$1 cannot be fetched: see $vm/$1.log"; }
+  echo "$packages" >"$root.part/made"
+  rm -rf "$root" "$vm/$1.img"; mv "$root.part" "$root"
+}
+
+fetch_system() { # SUITE FOLDER: the mounts of debootstrap end with it, also when it is killed
+  rm -rf "$2"
+  unshare --mount debootstrap --include=dbus,ca-certificates "$1" "$2" && furnish "$2"
 }
 
 furnish() { # FOLDER: what an installer leaves, and the packages that tests install

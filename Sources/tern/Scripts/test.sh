@@ -1,6 +1,6 @@
 #!/bin/sh
-# Everything that `make test` means: the packages that tests use, the format, one release build, every test, the runner's
-# summary last.
+# Everything that `make test` means: the packages that tests use, the format, one release build, the package on a Debian
+# machine, every test, the runner's summary last. With arguments for `swift test`, the Debian machine is left out.
 set -eu
 cd "$(dirname "$0")/../../.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -34,15 +34,33 @@ PATH=$PATH:$PWD/.build/tools
 # The format first: that takes seconds.
 make -s lint
 swift build -c release --build-tests
+# A user's first hour with the package, on a machine with systemd and a firewall. A failure does not stop the other tests.
+first_hour=.build/test-install.log
+first_hour_failed=
+if [ $# = 0 ] && [ "$(id -u)" = 0 ] && [ -n "$tools" ]; then
+  echo "the package on a Debian machine: $first_hour"
+  timeout -k 60 900 sh Tests/Install/run.sh debian13 nftables </dev/null >"$first_hour" 2>&1 &
+  trap 'kill $!; wait; exit 1' INT TERM                  # Ctrl-C does not reach the process group of `timeout`
+  wait $! || first_hour_failed=yes
+  trap - INT TERM
+  tail -n 1 "$first_hour"
+elif [ $# = 0 ]; then echo "the package on a Debian machine is left out: it needs root and kubectl"; fi
 # One after another: the tests start servers and measure time-outs of their own, and two cores are few.
 # Failed tests are listed once more at the end, above the runner's summary, where a reader of a long output looks first.
 log=.build/test.log
 status=.build/test.status
 rm -f "$status"
 { swift test -c release --skip-build --no-parallel --disable-testable-imports "$@" || echo "$?" >"$status"; } 2>&1 | tee "$log"
-[ -e "$status" ] || exit 0
+[ -e "$status" ] || [ -n "$first_hour_failed" ] || exit 0
 echo
 echo "What failed:"
-grep -a -A 12 '✘' "$log" | grep -av '^[✔◇➜-]\|Test run with' | cut -c1-500 | grep -a . || echo "no test; the runner ended early, see above"
+if [ -e "$status" ]; then
+  grep -a -A 12 '✘' "$log" | grep -av '^[✔◇➜-]\|Test run with' | cut -c1-500 | grep -a . || echo "no test; the runner ended early, see above"
+fi
+if [ -n "$first_hour_failed" ]; then
+  tail -n 40 "$first_hour" | cut -c1-500
+  echo '✘ make test-install WHAT="debian13 nftables" failed. The summary below does not count it.'
+  [ -e "$status" ] || echo 1 >"$status"
+fi
 grep -a 'Test run with' "$log" | tail -n 1
 exit "$(cat "$status")"
