@@ -38,6 +38,16 @@ struct MachineSettingTests {
         }
     }
 
+    @Test func `connection tracking is loaded where its settings are missing, and only there`() async throws {
+        for (count, wanted) in [(6, [["modprobe", "nf_conntrack"]]), (7, [])] {
+            try await inKernel(Array(repeating: "1", count: count)) { folder in
+                var commands: [[String]] = []
+                NetworkSettings.loadTracking(in: folder, logger) { commands.append($0) }
+                #expect(commands == wanted)
+            }
+        }
+    }
+
     @Test func `a protected machine is not changed, and the command that it needs is told`() async throws {
         let old = ["0", "0", "10", "1", "1000000", "25000000", "131072"]
         try await inKernel(old) { folder in

@@ -101,6 +101,7 @@ package final class WorkerNode: Sendable {
         try LocalAddresses.add((addresses.serviceAddresses + addresses.dnsAddresses).map(\.description))
         nameServers.look(after: nil)
         try await listen()
+        NetworkSettings.loadTracking(logger)
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.areOurs { try MachineSettings().apply(configuration.machineSettings, logger) }
         try loadNodeTables()

@@ -34,6 +34,17 @@ package enum NetworkSettings {
     /// the kernel asks whether another machine has them.
     private static let wantedV6 = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
 
+    /// The settings of connection tracking exist only once its module is loaded. On a machine that has just started and
+    /// has no firewall, the worker's own rules would load it, after the settings were due. Tests name another folder.
+    package static func loadTracking(
+        in folder: String = "/proc/sys", _ logger: Logger, run: ([String]) throws -> Void = { try Subprocess.run($0) }
+    ) {
+        guard KernelSetting("net/netfilter/nf_conntrack_max", in: folder).value == nil else { return }
+        do { try run(["modprobe", "nf_conntrack"]) } catch {
+            logger.warning("kernel setting: connection tracking is not loaded, and keeps its defaults: \(error)")
+        }
+    }
+
     /// A setting that cannot be made (a container without the right) is reported, and the worker continues.
     /// `addresses`: the node's own.
     package static func apply(_ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger) {
