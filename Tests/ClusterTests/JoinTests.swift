@@ -35,11 +35,12 @@ extension ClusterTests {
         }
     }
 
-    @Test func `a kubeconfig made from the identity directory opens the cluster`() throws {
+    @Test(arguments: ["https://127.0.0.1", "127.0.0.1"])
+    func `a kubeconfig made from the identity directory opens the cluster`(host: String) throws {
         let cluster = try cluster()
         let port = try Files.text("\(cluster.folder)/.tern/port").filter(\.isNumber)
         let text = try cluster.tern(
-            "kubeconfig", "--pki-dir", ".tern/pki", "--server", "https://127.0.0.1:\(port)", "--user", "somebody")
+            "kubeconfig", "--pki-dir", ".tern/pki", "--server", "\(host):\(port)", "--user", "somebody")
         try Files.write(text, to: "\(cluster.folder)/other.kubeconfig", mode: 0o600)
         #expect(try cluster.kubectl("--kubeconfig", "other.kubeconfig", "auth", "whoami").contains("somebody"))
     }

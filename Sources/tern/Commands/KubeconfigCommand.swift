@@ -31,11 +31,13 @@ struct KubeconfigCommand: AsyncParsableCommand {
         guard let directory = pkiDir ?? master?.identity else {
             throw CommandFailure("this machine has no master: name the identity directory, --pki-dir")
         }
-        let near = master?.server ?? server ?? "https://127.0.0.1:6443"
+        // Other commands take host:port, with which kubectl would speak plain HTTP.
+        let named = server.map { $0.contains("://") ? $0 : "https://\($0)" }
+        let near = master?.server ?? named ?? "https://127.0.0.1:6443"
         let identity = try ClusterIdentity(existing: directory)
-        let isAsked = server == nil || group == Administrators.group
+        let isAsked = named == nil || group == Administrators.group
         let endpoint = isAsked ? await ask(directory, near)?.endpoint : nil
-        let server = server ?? endpoint.map { "https://\($0)" } ?? near
+        let server = named ?? endpoint.map { "https://\($0)" } ?? near
         let admin = try identity.kubeconfigCertificate(name: user, group: group)
         say(Kubeconfig.text(authorityPEM: identity.clusterCA.certificatePEM, admin, server: server))
     }
