@@ -100,6 +100,34 @@ struct KubeletStatsTests {
         #expect(pod?["podRef", "uid"] == "u1")
     }
 
+    @Test func `the summary lists the worker and all pods together as system containers`() {
+        var stats = sample()
+        #expect(StatsSummary.json(stats, nodeName: "n")["node", "systemContainers"] == nil)
+        var pods = ContainerUsage(name: "pods", id: "")
+        pods.group.memoryBytes = 1 << 20
+        pods.limits.memoryLimitBytes = 3 << 20
+        stats.systemContainers = [ContainerUsage(name: "kubelet", id: ""), pods]
+        let listed = StatsSummary.json(stats, nodeName: "n")["node", "systemContainers"]
+        #expect(listed?[0]?["name"] == "kubelet")
+        #expect(listed?[0]?["memory", "availableBytes"] == nil)
+        #expect(listed?[1]?["name"] == "pods")
+        #expect(listed?[1]?["memory", "availableBytes"] == 2_097_152)
+        #expect(listed?[1]?["rootfs"] == nil)
+    }
+
+    @Test func `the worker finds its own cgroup with both versions, and never takes the machine's`() async throws {
+        try await inScratch { directory in
+            let text = "5:cpu,cpuacct:/a\n4:memory:/b:c\n0::/system.slice/tern-worker.service\n"
+            #expect(Cgroups(mount: directory).group(listedIn: text) == "/b:c")
+            try Files.write([UInt8](), to: directory + "/cgroup.controllers")
+            let unified = Cgroups(mount: directory)
+            #expect(unified.group(listedIn: text) == "/system.slice/tern-worker.service")
+            for other in ["0::/\n", "0::/../other\n", "4:memory:/b\n", ""] {
+                #expect(unified.group(listedIn: other) == nil, "\(other)")
+            }
+        }
+    }
+
     @Test func `the time in which work stood still is in metrics and summary, where the kernel measures it`() {
         var stats = sample()
         #expect(!ContainerMetrics.text(stats).contains("container_pressure"))

@@ -117,6 +117,8 @@ package struct NodeStats: Sendable {
     package var interfaces: [InterfaceUsage] = []
     /// Groups of classes, by path.
     package var classes: [(path: String, usage: GroupUsage)] = []
+    /// The group of all pods, named `pods`, and the worker's own, named `kubelet`.
+    package var systemContainers: [ContainerUsage] = []
     package var nodeFS = FileSystemUsage()
     package var imageFS = FileSystemUsage()
     package var processes: Int64 = 0

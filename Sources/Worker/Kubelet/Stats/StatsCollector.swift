@@ -50,6 +50,7 @@ package final class StatsCollector: Sendable {
         stats.at = Clock.now()
         stats.facts = executor.machine
         readNode(&stats, now)
+        stats.systemContainers = systemContainers(since: stats.bootedAt, now)
         stats.imageFS = await imageFileSystem(stats.nodeFS)
         for life in lives where life.newestSandbox != nil {
             var pod = usage(of: life, layers, now)
@@ -61,7 +62,7 @@ package final class StatsCollector: Sendable {
             Set(
                 stats.pods.flatMap { pod in
                     [pod.groupPath] + pod.containers.map(\.groupPath)
-                } + ["/"])
+                } + stats.systemContainers.map(\.groupPath) + ["/"])
         )
         let uids = Set(lives.map(\.spec.uid))
         state.withLock { state in
@@ -95,6 +96,23 @@ package final class StatsCollector: Sendable {
         stats.processesMax = Int64(MachineFacts.line("/proc/sys/kernel/pid_max")) ?? 0
         let uptime = Self.text("/proc/uptime").split(separator: ".").first.flatMap { Int64($0) } ?? 0
         stats.bootedAt = stats.at &- .seconds(uptime)
+    }
+
+    /// Both groups outlive a restart of the worker, so their figures count from the machine's start.
+    private func systemContainers(since bootedAt: Nanoseconds, _ now: Nanoseconds) -> [ContainerUsage] {
+        let cgroups = executor.cgroups
+        func read(_ name: String, _ path: String?) -> ContainerUsage? {
+            guard let path, let group = cgroups.usage(path) else { return nil }
+            var usage = ContainerUsage(name: name, id: "")
+            (usage.groupPath, usage.group, usage.startedAt) = (path, group, bootedAt)
+            usage.cpuRate = rate(path, group.cpuNanoseconds, now)
+            return usage
+        }
+        let top = executor.groups(of: nil).top
+        var pods = read("pods", top)
+        let capacity = executor.machine.memoryBytes
+        pods?.limits.memoryLimitBytes = min(cgroups.memoryLimit(top) ?? capacity, capacity)
+        return [read("kubelet", cgroups.group(listedIn: Self.text("/proc/self/cgroup"))), pods].compactMap(\.self)
     }
 
     private static func text(_ path: String) -> String {

@@ -23,6 +23,9 @@ package enum StatsSummary {
         node["fs"] = fileSystem(at, stats.nodeFS)
         node["runtime"] = ["imageFs": fileSystem(at, stats.imageFS), "containerFs": fileSystem(at, stats.imageFS)]
         node["rlimit"] = ["time": at, "maxpid": .int(stats.processesMax), "curproc": .int(stats.processes)]
+        if !stats.systemContainers.isEmpty {
+            node["systemContainers"] = .array(stats.systemContainers.map { group($0, at) })
+        }
         return ["node": node, "pods": .array(stats.pods.map { pod($0, stats, at) })]
     }
 
@@ -55,12 +58,18 @@ package enum StatsSummary {
     }
 
     private static func container(_ container: ContainerUsage, _ stats: NodeStats, _ at: JSON) -> JSON {
+        var json = group(container, at)
+        json["rootfs"] = used(at, stats.imageFS, container.rootBytes, container.rootInodes)
+        json["logs"] = used(at, stats.nodeFS, container.logBytes, nil)
+        return json
+    }
+
+    /// The figures that a container's cgroup has.
+    private static func group(_ container: ContainerUsage, _ at: JSON) -> JSON {
         var json: JSON = [
             "name": .string(container.name), "startTime": .string(TimeText.text(container.startedAt)),
             "cpu": cpu(at, container.group.cpuNanoseconds, container.cpuRate, container.group),
-            "memory": memory(at, container.group, limit: container.limits.memoryLimitBytes),
-            "rootfs": used(at, stats.imageFS, container.rootBytes, container.rootInodes),
-            "logs": used(at, stats.nodeFS, container.logBytes, nil)
+            "memory": memory(at, container.group, limit: container.limits.memoryLimitBytes)
         ]
         json["io"] = disk(at, container.group)
         json["swap"] = swap(at, container.group)

@@ -173,6 +173,19 @@ package struct Cgroups: Sendable {
         return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
     }
 
+    /// The group that counts a process's memory, from the text of its `/proc/<pid>/cgroup`. nil for the top, whose
+    /// figures are the whole machine's, and for a group outside this cgroup namespace.
+    package func group(listedIn text: String) -> String? {
+        for line in text.split(separator: "\n") {
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3,
+                isVersion2 ? fields[1].isEmpty : fields[1].split(separator: ",").contains("memory")
+            else { continue }
+            return fields[2] == "/" || fields[2].hasPrefix("/..") ? nil : String(fields[2])
+        }
+        return nil
+    }
+
     /// A process of the group, or of one right below it, where crun puts them; nil when there is none.
     package func firstProcess(_ group: String) -> Int? {
         do throws(FileError) {
