@@ -45,7 +45,7 @@ package struct ProgramBuild: Hashable, Sendable {
     /// The first 12 digits of the commit, with ".dirty" if the tree had uncommitted changes.
     package var shortCommit: String { commit.prefix(12) + (treeState == .dirty ? ".dirty" : "") }
 
-    /// The commit and its time for a reader.
+    /// The commit and its time, formatted for display.
     package var summary: String { "commit \(shortCommit), \(Timestamp.text(seconds))" }
 
     /// Follows the version in the name of a package. The time comes first, so dpkg sorts a later commit higher.

@@ -7,13 +7,13 @@ import NIOCore
 import NetHTTP
 import NetPKI
 
-/// One of these parts.
+/// The monitoring port of one component: kube-controller-manager or kube-scheduler.
 struct ComponentPort: Sendable {
     let name: String
     let port: Int
-    /// How the names of its own metrics begin.
+    /// The name prefixes of the component's own metrics.
     let prefixes: [String]
-    /// Of every program.
+    /// The name prefixes of the metrics that both ports show.
     private static let common = ["process_", "rest_client_", "kubernetes_build_info"]
 
     static func all(_ configuration: MasterConfiguration) -> [ComponentPort] {
@@ -29,13 +29,13 @@ struct ComponentPort: Sendable {
     func shows(_ metric: String) -> Bool { (prefixes + Self.common).contains { metric.hasPrefix($0) } }
 }
 
-/// Answers on one such port.
+/// Serves the health and metrics endpoints on a component's port.
 struct ComponentService: HTTPService {
     private static let healthPaths: Set<String> = ["/healthz", "/livez", "/readyz"]
     let component: ComponentPort
     let server: APIServer
     let metrics: MetricsRegistry
-    /// Whether the masters have a leader, on which this part works.
+    /// Whether the masters have a leader. The component runs on the leader, so this is its `leaderElection` check.
     let hasLeader: @Sendable () -> Bool
     private let health = HealthResults()
 
@@ -75,7 +75,7 @@ struct ComponentService: HTTPService {
 }
 
 extension ComponentPort {
-    /// nil when the port cannot be had.
+    /// Starts a server on the component's port. Logs a warning and returns nil if it cannot listen there.
     static func serve(
         _ service: ComponentService, host: String, _ tls: ServerTLS, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> HTTPServer? {

@@ -27,6 +27,8 @@ struct DoctorCommand: AsyncParsableCommand {
     private static let podsMax = 5000
 
     func run() async throws {
+        // The installed services' settings select the checks. With neither service and no `--pki-dir` the machine is
+        // "bare": its prerequisites are checked, and the development cluster if it has one.
         let master = try machine.settings(.master), worker = try machine.settings(.worker)
         let isBare = master == nil && worker == nil && pkiDir == nil
         let layout = isBare && geteuid() == 0 ? Self.developmentCluster() : nil
@@ -49,6 +51,7 @@ struct DoctorCommand: AsyncParsableCommand {
             show(try await PortProbe.overlay())
             if master == nil { show(await WorkerMasters(worker, machine).findings()) }
         }
+        // The cluster is checked with the identity in `--pki-dir`, or else with that of this machine's master.
         if let directory = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki") {
             let address =
                 "\((master?["--advertise-address"] ?? "127.0.0.1").bracketed):\(master?["--secure-port"] ?? "6443")"
@@ -81,10 +84,10 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         let hosts = try HostHealth(layout: layout).findings()
         let servers = layout.masterEndpoints.split(separator: ",").map(String.init)
+        // A host with a problem already has a finding ("host m1"), so those of its master and node are dropped.
         let known = hosts.filter { $0.trouble != nil }.flatMap { finding in
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
-        // The reason why these do not respond has already been reported.
         return hosts + (try await cluster(layout.pki, servers, at: .development)).filter { !known.contains($0.subject) }
     }
 
@@ -111,13 +114,15 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         do throws(StatusError) {
             let nodes = try await access.client.list(.nodes, namespace: nil, ListOptions()).items
-            // Only a master is certain to need access to the kubelets.
+            // Kubelet ports are probed only when this runs on a master, with its own identity: other machines may have
+            // no access to them. A failed probe is reported only for a node that has no other problem.
             let unreached = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes) : []
             found += Diagnosis.nodes(nodes, at: place).map { node in
                 node.trouble == nil ? unreached.first { $0.subject == node.subject } ?? node : node
             }
             silent.formUnion(nodes.filter(Diagnosis.isSilent).map(\.name))
             let pods = try await access.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
+            // These events show that two machines use the same node name.
             let twins = ListOptions(fieldSelector: "reason=DuplicateNode")
             found += Diagnosis.twins(try await access.client.list(.events, namespace: nil, twins).items)
             // Problems of pods on unresponsive machines are already explained by the machine's own finding.
@@ -129,13 +134,14 @@ struct DoctorCommand: AsyncParsableCommand {
         return found
     }
 
-    /// Why no master reports its state, according to one that still responds.
+    /// Explains why no master reports its state, from `/readyz` if a master still answers there.
     private func silence(
         of servers: [String], _ access: ClusterAccess.Access, _ error: any Error
     ) async throws -> Finding {
         do throws(StatusError) {
             let answer = try await access.client.raw("GET", "/readyz")
             let reason = Diagnosis.failing(String(buffer: answer.body))
+            // With `keep: 0`, `surplus` returns all backups, the oldest first.
             let newest = BackupName.surplus(Files.names(in: MachineHealth.backups), keep: 0).last
             let backup = newest.map { "\(MachineHealth.backups)/\($0)" } ?? "BACKUP"
             return Finding(

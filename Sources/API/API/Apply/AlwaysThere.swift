@@ -1,6 +1,6 @@
-// Fields that upstream's Go types always contain, even when they are empty: structures that are no pointers, lists
-// without `omitempty`. When an object gets such a field, only its content counts as a change: `managedFields` gets no
-// entry `"."` for the field itself. The list follows from the published types.
+// Fields that upstream's Go types always contain, even when they are empty: non-pointer structs, and lists without
+// `omitempty`. When an object gets such a field, only its content counts as a change: `managedFields` gets no entry
+// `"."` for the field itself. The list is derived from the published types.
 
 enum AlwaysThere {
     static func contains(_ field: String, of type: String) -> Bool {

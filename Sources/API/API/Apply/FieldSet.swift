@@ -1,8 +1,9 @@
-// A set of places in an object, as `managedFields` writes it (FieldsV1): a tree whose steps are `f:name`, `k:{...}` for
-// the element of a keyed list, `v:...` for one of a set. A value; it knows nothing of schemas or of owners.
+// A set of field paths in an object, as `managedFields` stores it (FieldsV1). It is a tree whose steps are `f:name` for
+// a field, `k:{...}` for an element of a keyed list and `v:...` for an element of a set. It does not depend on schemas
+// or field managers.
 
 package struct FieldSet: Sendable, Hashable {
-    /// Whether this place itself is in the set, and not only some below it.
+    /// Whether this path itself is in the set, and not only paths below it.
     package var isMember: Bool
     package private(set) var children: [String: FieldSet] = [:]
 
@@ -11,7 +12,7 @@ package struct FieldSet: Sendable, Hashable {
     package static let leaf = FieldSet(isMember: true)
     package var isEmpty: Bool { !isMember && children.isEmpty }
 
-    /// Reads FieldsV1; nil when it is none.
+    /// Parses FieldsV1; nil if it is malformed.
     package init?(fieldsV1: JSON) {
         guard case .object(let object) = fieldsV1 else { return nil }
         isMember = false
@@ -36,7 +37,7 @@ package struct FieldSet: Sendable, Hashable {
 
     package subscript(step: String) -> FieldSet? { children[step] }
 
-    /// Adds the places below a step; an empty child changes nothing.
+    /// Adds the paths of `child` below `step`. An empty child changes nothing.
     package mutating func add(_ child: FieldSet, at step: String) {
         if !child.isEmpty { children[step] = children[step].map { $0.union(child) } ?? child }
     }
@@ -64,7 +65,7 @@ package struct FieldSet: Sendable, Hashable {
         return result
     }
 
-    /// The places as messages name them (`.spec.containers[name="c"].image`), in order.
+    /// The paths in order, formatted for messages: `.spec.containers[name="c"].image`.
     package var paths: [String] { paths(below: "") }
 
     private func paths(below prefix: String) -> [String] {
@@ -73,7 +74,7 @@ package struct FieldSet: Sendable, Hashable {
             + children.sorted { $0.key < $1.key }.flatMap { $0.value.paths(below: prefix + Self.text(of: $0.key)) }
     }
 
-    /// One step as messages name it.
+    /// Formats one step of a path for messages.
     static func text(of step: String) -> String {
         let rest = String(step.dropFirst(2))
         switch step.first {

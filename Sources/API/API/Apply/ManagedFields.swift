@@ -1,7 +1,7 @@
 // The owners of an object's fields: the entries of `metadata.managedFields`, and the rules by which an apply or an
-// update changes them. Values in, values out; time is an argument.
+// update changes them. No I/O; the time is an argument.
 
-/// One owner.
+/// One entry of `managedFields`: a field manager and the fields that it owns.
 package struct FieldManager: Sendable, Hashable {
     package var name: String
     /// `Apply` or `Update`.
@@ -41,13 +41,13 @@ package struct FieldManager: Sendable, Hashable {
         return entry
     }
 
-    /// The same owner, whatever it owns.
+    /// Whether both entries identify the same manager, regardless of their fields.
     func isSame(_ other: FieldManager) -> Bool {
         name == other.name && operation == other.operation && apiVersion == other.apiVersion
             && subresource == other.subresource
     }
 
-    /// As a conflict names it.
+    /// The manager's name in conflict messages.
     var title: String {
         var text = Go.quote(name)
         if !subresource.isEmpty { text += " with subresource \(Go.quote(subresource))" }
@@ -62,7 +62,7 @@ package struct ManagedFields: Sendable, Hashable {
 
     package init(_ managers: [FieldManager] = []) { self.managers = managers }
 
-    /// From `metadata.managedFields`; nil when an entry is malformed.
+    /// Parses `metadata.managedFields`; nil if an entry is malformed.
     package init?(_ tree: JSON?) {
         var managers: [FieldManager] = []
         for entry in tree?.elements ?? [] {
@@ -74,7 +74,7 @@ package struct ManagedFields: Sendable, Hashable {
 
     package var isEmpty: Bool { managers.isEmpty }
 
-    /// Nil when no field has an owner.
+    /// The value of `metadata.managedFields`; nil if no field has an owner.
     package var tree: JSON? {
         let sorted = managers.sorted {
             ($0.operation, $0.time ?? "", $0.name, $0.apiVersion, $0.subresource)
@@ -89,7 +89,7 @@ package struct ManagedFields: Sendable, Hashable {
 
     func others(than manager: FieldManager) -> [FieldManager] { managers.filter { !$0.isSame(manager) } }
 
-    /// All owners but `manager` lose the fields in `lost`; `manager` gets the fields that it carries.
+    /// Replaces the entry of `manager`, and removes the fields in `lost` from all other entries.
     func changed(_ manager: FieldManager, othersLose lost: FieldSet) -> ManagedFields {
         var result = others(than: manager).compactMap { other -> FieldManager? in
             var other = other
@@ -100,11 +100,11 @@ package struct ManagedFields: Sendable, Hashable {
         return ManagedFields(result)
     }
 
-    /// The most entries of ordinary writes.
+    /// The maximum number of entries with the operation `Update`.
     package static let updatersMax = 10
     private static let oldUpdaters = "ancient-changes"
 
-    /// With at most `updatersMax` entries of ordinary writes: the oldest of one version share an entry.
+    /// The entries with at most `updatersMax` updates among them: the oldest updates of an API version are merged.
     var withFewUpdaters: ManagedFields {
         let updaters = managers.filter { $0.operation == "Update" }.sorted {
             ($0.time ?? "", $0.name, $0.subresource) < ($1.time ?? "", $1.name, $1.subresource)

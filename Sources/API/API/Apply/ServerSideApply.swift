@@ -1,8 +1,8 @@
-// Server-side apply: merges a configuration into the live object and removes fields that its manager no longer names. A
-// changed field of another owner is a conflict, unless the apply is forced. Also the bookkeeping for ordinary updates
-// of objects that have owners. Values in, values out; refusals are Status objects with upstream's words.
+// Server-side apply: merges a configuration into the live object and removes fields that its manager no longer sets.
+// Changing a field of another manager is a conflict, unless the apply is forced. This file also tracks ownership for
+// ordinary updates. No I/O; errors are Status objects with upstream's messages.
 
-/// Applies configurations by the schema table.
+/// Applies configurations to objects of one kind, using its schema.
 package struct ServerSideApply: Sendable {
     private let table: SchemaTable
     private let kind: GroupVersionKind
@@ -12,7 +12,7 @@ package struct ServerSideApply: Sendable {
         self.kind = kind
     }
 
-    /// Where a write goes and when.
+    /// The manager, subresource and time of a write.
     package struct Call: Sendable {
         package var manager: String
         package var subresource: String
@@ -41,7 +41,7 @@ package struct ServerSideApply: Sendable {
         return table.type(of: kind).map { .reference($0.id) } ?? .raw
     }
 
-    /// The configuration in the form of its definition; refuses unknown fields and wrong types.
+    /// Checks a configuration against its schema and normalizes it. Throws for unknown fields and wrong types.
     private func checked(_ config: JSON) throws(StatusError) -> JSON {
         let place = "(\(config.namespace)/\(config.name); \(kind.group)/\(kind.version), Kind=\(kind.kind))"
         let found: CheckedObject
@@ -60,8 +60,8 @@ package struct ServerSideApply: Sendable {
             "failed to create typed patch object \(place): \(problems.joined(separator: "\n"))")
     }
 
-    /// The object with everything that a mutating policy's configuration says. No owners are kept. Refuses a
-    /// configuration that would replace a whole list or structure, since its author would lose the rest unknowingly.
+    /// Merges a mutating policy's configuration into the object, without tracking ownership. Rejects a configuration
+    /// that would replace an atomic list, map or struct, since its author would lose the other entries unknowingly.
     package func merged(_ config: JSON, into live: JSON) throws(StatusError) -> JSON {
         let wanted = try checked(config)
         let atomic = fields.atomics(wanted, type, nil)
@@ -70,7 +70,7 @@ package struct ServerSideApply: Sendable {
         throw Status.badRequest("invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: \(list)")
     }
 
-    /// The object after an apply. `live` nil: it is created.
+    /// The object after an apply. If `live` is nil, the apply creates the object.
     package func apply(
         _ config: JSON, to live: JSON?, _ managers: ManagedFields, _ call: Call, force: Bool
     ) throws(StatusError) -> Result {
@@ -104,7 +104,7 @@ package struct ServerSideApply: Sendable {
 
     private static let lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
-    /// Whether all conflicts are about fields that kubectl set before by its client-side apply: it may take these over.
+    /// Whether all conflicts concern fields that kubectl set earlier with client-side apply. It may take those over.
     private func isMigration(of live: JSON, _ call: Call, _ conflicts: [FieldSet]) -> Bool {
         guard call.manager == "kubectl", let text = live.annotations[Self.lastApplied] else { return false }
         do {
@@ -150,7 +150,7 @@ package struct ServerSideApply: Sendable {
         return managers.changed(manager, othersLose: changed.union(removed)).withFewUpdaters
     }
 
-    /// Owners of an object that had none so far.
+    /// The initial ownership of an object without `managedFields`: `before-first-apply` owns its fields.
     package func first(_ live: JSON, hasStatus: Bool) -> ManagedFields {
         let call = Call(manager: "before-first-apply", subresource: "", hasStatus: hasStatus, now: "")
         let all = owned(fields.difference([:], live, type, nil).added, call)
@@ -164,7 +164,7 @@ package struct ServerSideApply: Sendable {
         "deletionTimestamp", "deletionGracePeriodSeconds"
     ]
 
-    /// The fields without those that cannot have an owner, and without those that a call to this path does not write.
+    /// Removes the fields that cannot have an owner, and those that a write to this subresource does not change.
     private func owned(_ all: FieldSet, _ call: Call) -> FieldSet {
         var result = FieldSet()
         for (step, child) in all.children where !["f:apiVersion", "f:kind"].contains(step) {

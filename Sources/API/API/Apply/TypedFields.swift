@@ -1,11 +1,11 @@
-// Objects and their places by the schema table: which fields a configuration names, what differs between two objects,
-// how a configuration is merged into a live object, what is taken out of it again. Lists merge by their keys, atomic
-// parts are replaced whole. Values in, values out.
+// Schema-aware operations for server-side apply: listing the fields that a configuration sets, comparing two objects,
+// merging a configuration into a live object, and removing fields from it. Lists merge by their keys; atomic values are
+// replaced whole. No I/O.
 
 struct TypedFields {
     let table: SchemaTable
 
-    /// How the parts of a value relate.
+    /// How a value is merged: as a whole, or by field, map key, set element or list key.
     private enum Shape {
         case whole
         case structure(Members)
@@ -20,7 +20,7 @@ struct TypedFields {
         /// `metadata`: the type of a resource's metadata.
         case schema(StructuralSchema, metadata: FieldType?)
 
-        /// Nil: there is no such member.
+        /// The type and schema of a member; nil if there is no such member.
         func member(_ name: String) -> (type: FieldType, field: FieldSchema?)? {
             switch self {
             case .definition(let schema): return schema.field(name).map { ($0.type, $0) }
@@ -37,7 +37,7 @@ struct TypedFields {
         }
     }
 
-    /// Definitions that are replaced whole, wherever they stand.
+    /// Types that are always replaced as a whole.
     private static let atomicTypes: Set<String> = [
         "ConfigMapKeySelector", "EndpointAddress", "EndpointPort", "LabelSelector", "LocalObjectReference",
         "NodeSelector",
@@ -97,10 +97,10 @@ struct TypedFields {
     }
 }
 
-// Which places.
+// Listing and comparing fields.
 extension TypedFields {
-    /// The places that `value` names. With `containers` structures, maps and lists that are not empty are named
-    /// themselves, as in an ordinary write that brings them.
+    /// The field paths that `value` sets. With `containers`, non-empty structs, maps and lists are included themselves,
+    /// as they are when an ordinary write adds them.
     func fields(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, containers: Bool) -> FieldSet {
         var result = FieldSet()
         switch (shape(type, field), value) {
@@ -130,8 +130,8 @@ extension TypedFields {
         return result
     }
 
-    /// Elements of lists that stand there twice although their key names one, as upstream's messages say it:
-    /// `.spec.ports: duplicate entries for key [port=80]`.
+    /// Describes list elements with duplicate keys, in upstream's words: `.spec.ports: duplicate entries for key
+    /// [port=80]`.
     func duplicates(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, at way: [String] = []) -> [String] {
         guard let parts = parts(value, type, field) else { return [] }
         var found: [String] = []
@@ -151,10 +151,10 @@ extension TypedFields {
         return found
     }
 
-    /// The most duplicates that are reported.
+    /// The maximum number of duplicates that are reported.
     private static let duplicatesMax = 100
 
-    /// The places of lists and structures that are only replaced whole.
+    /// The paths of the lists and structs that can only be replaced as a whole.
     func atomics(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, at way: [String] = []) -> [String] {
         switch value {
         case .array, .object: break
@@ -164,7 +164,7 @@ extension TypedFields {
         return parts.flatMap { atomics($0.value, $0.type, $0.field, at: way + [$0.step]) }
     }
 
-    /// The places that were added, changed and removed.
+    /// The field paths that were added, changed and removed.
     struct Difference {
         var added = FieldSet()
         var modified = FieldSet()
@@ -203,7 +203,7 @@ extension TypedFields {
         return result
     }
 
-    /// An element of a list or map is a place itself.
+    /// The difference within one part. An element of a list or map that was added or removed also counts itself.
     private func difference(
         _ old: JSON?, _ new: JSON?, _ type: FieldType, _ field: FieldSchema?, of part: Part
     ) -> Difference {
@@ -219,7 +219,7 @@ extension TypedFields {
         var type: FieldType
         var field: FieldSchema?
         var isElement = true
-        /// The structure that it is a field of.
+        /// The name of the type that this field belongs to.
         var owner = ""
 
         /// The value that upstream's types have for an absent field: such a field itself is never added or removed.
@@ -230,7 +230,7 @@ extension TypedFields {
         }
     }
 
-    /// The parts that are compared one by one; nil: the value is compared whole.
+    /// The children that are compared one by one; nil if the value is compared as a whole.
     private func parts(_ value: JSON, _ type: FieldType, _ field: FieldSchema?) -> [Part]? {
         switch (shape(type, field), value) {
         case (.structure(let schema), .object(let object)):
@@ -254,7 +254,7 @@ extension TypedFields {
 
 // Changing objects.
 extension TypedFields {
-    /// The live value with everything that the configuration says.
+    /// Merges the configuration into the live value.
     func merged(_ live: JSON?, _ config: JSON, _ type: FieldType, _ field: FieldSchema?) -> JSON {
         switch (shape(type, field), live, config) {
         case (.structure(let schema), .object(let object)?, .object(let wanted)):
@@ -288,7 +288,7 @@ extension TypedFields {
         }
     }
 
-    /// The value without the places of `gone`, except those in `kept`; nil: nothing is left of it.
+    /// The value without the paths in `gone`, except those in `kept`; nil if nothing is left of it.
     func removing(
         _ gone: FieldSet, keeping kept: FieldSet?, from value: JSON, _ type: FieldType, _ field: FieldSchema?
     ) -> JSON? {

@@ -1,5 +1,5 @@
-// Events as control loops and the kubelet record them: one object a fact, repeated facts counted up instead of written
-// again. A failure never reaches the caller: an event that cannot be written is dropped, and the queue is bounded.
+// Records Events for control loops and the kubelet. A repeated event increments the count of the existing object. A
+// failure never reaches the caller: an event that cannot be written is dropped, and the queue is bounded.
 
 import Synchronization
 
@@ -44,8 +44,7 @@ package struct ObjectReference: Sendable, Hashable {
     }
 }
 
-/// Counts the events that were recorded lately and decides what to write. A value; time and serial numbers are
-/// arguments.
+/// Counts recent events and decides whether to create an Event or update one. Time and serial numbers are arguments.
 package struct EventCounter: Sendable {
     package static let factsMax = 4096
     private struct Fact: Hashable {
@@ -60,10 +59,10 @@ package struct EventCounter: Sendable {
         var first: Int64
         var last: Int64
     }
-    /// The write for one record.
+    /// The API write that records one event.
     package enum Write: Sendable, Hashable {
         case create(JSON)
-        /// Patch of the named event in the namespace.
+        /// A patch that updates the count of an existing Event. `otherwise` is created if that Event is gone.
         case count(namespace: String, name: String, JSON, otherwise: JSON)
     }
     private var counts: [Fact: Count] = [:]
@@ -111,13 +110,15 @@ package struct EventCounter: Sendable {
     }
 }
 
-/// Writes events in the background, through the client that is given with each; those about one object in order.
+/// Writes events in the background, each through the client that was passed with it. Events about one object stay in
+/// order.
 package final class EventRecorder: Sendable {
     private typealias Lane = AsyncStream<(EventCounter.Write, any ObjectClient)>
 
-    /// Writes under way at once. One alone falls behind a scheduler, whose bindings share the commits of the store.
+    /// The number of concurrent writes. A single writer would fall behind the scheduler, whose bindings are committed
+    /// in batches.
     private static let laneCount = 8
-    /// Events that wait in one lane; the oldest one is dropped for a further one.
+    /// The maximum number of events that wait in one lane; beyond it the oldest is dropped.
     package static let backlogMax = 1000
     private let component: String
     private let host: String

@@ -1,11 +1,11 @@
-// Follows a collection of the API and keeps no copy of it: a list, then a watch from the list's revision. A watch that
-// ends goes on where it was; when the history is gone, everything is listed again, with back-off. The news come in
-// order, one at a time, and none is left out.
+// Follows an API collection without keeping a copy: it lists, then watches from the list's revision. A watch that ends
+// is resumed; if its revision was compacted, the follower lists again, with back-off. Updates are delivered in order,
+// one at a time, and none is skipped.
 
 /// The collection that a follower or an informer follows.
 package struct InformerScope: Sendable, Hashable {
     package var resource: GroupVersionResource
-    /// nil: all namespaces, or a cluster-scoped kind.
+    /// The namespace; nil for all namespaces, or for a cluster-scoped kind.
     package var namespace: String?
     package var labelSelector: String
     package var fieldSelector: String
@@ -21,16 +21,16 @@ package struct InformerScope: Sendable, Hashable {
     }
 }
 
-/// The news of a follower.
+/// An update that a follower delivers.
 package enum FollowerNews<Item: Sendable>: Sendable {
-    /// All objects of the collection at this revision. Others that were known are gone.
+    /// All objects of the collection at this revision. Any object that is not among them has been deleted.
     case listed([Item], resourceVersion: String)
     case changed(WatchEvent)
     /// The server refused or did not answer. The follower tries again.
     case failed(any Error)
 }
 
-/// Tells the objects of a collection and their changes while `run` runs.
+/// Delivers the objects of a collection and their changes for as long as `run` runs.
 package struct Follower<Item: Sendable>: Sendable {
     private static var pageItems: Int { 500 }
     private let client: any ObjectClient
@@ -38,8 +38,8 @@ package struct Follower<Item: Sendable>: Sendable {
     private let item: @Sendable (JSON) -> Item?
     private let tell: @Sendable (FollowerNews<Item>) -> Void
 
-    /// `item` makes what `listed` contains of each object, page by page, so that the whole trees of a long list are never
-    /// in memory together; nil leaves the object out.
+    /// `item` converts each listed object, page by page, so that a long list is never in memory as JSON all at once. It
+    /// returns nil to skip the object.
     package init(
         _ client: any ObjectClient, _ scope: InformerScope, item: @escaping @Sendable (JSON) -> Item?,
         tell: @escaping @Sendable (FollowerNews<Item>) -> Void
@@ -53,7 +53,7 @@ package struct Follower<Item: Sendable>: Sendable {
     /// Follows until the task is cancelled.
     package func run() async {
         var backoff = FollowerBackoff()
-        // Everything up to this revision was told; "": list first.
+        // The revision up to which all changes were delivered; empty if a list is needed first.
         var version = ""
         while !Task.isCancelled {
             let began = ContinuousClock.now
@@ -96,7 +96,7 @@ package struct Follower<Item: Sendable>: Sendable {
     }
 }
 
-/// The pause before a follower's next attempt. A value; the time that the last one took is an argument.
+/// The delay before a follower's next attempt. The duration of the last attempt is an argument.
 package struct FollowerBackoff: Sendable {
     package static let secondsMin = 0.01
     package static let secondsMax = 5.0
@@ -104,7 +104,7 @@ package struct FollowerBackoff: Sendable {
 
     package init() {}
 
-    /// A watch that held for a while ended in the normal course of things; quick ends in a row mean trouble.
+    /// Returns the next delay. It doubles after each watch that ended within a second, and is reset after a longer one.
     package mutating func seconds(after held: Duration) -> Double {
         seconds = held >= .seconds(1) ? Self.secondsMin : min(seconds * 2, Self.secondsMax)
         return seconds

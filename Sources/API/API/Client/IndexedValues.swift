@@ -1,13 +1,13 @@
-// Values by key, with an index: the entries that are computed from a value lead to it, so that it is found without a
-// search through all.
+// A dictionary with a secondary index. The index entries are computed from each value, so that values can be found
+// without a full scan.
 
-/// A value that changes key by key; its lists are ordered by key.
+/// Values by key and by index entry. Returned lists are sorted by key.
 package struct IndexedValues<Value: Sendable>: Sendable {
     package private(set) var byKey: [String: Value] = [:]
     private var index: [String: Set<String>] = [:]
     private let entries: (@Sendable (Value) -> [String])?
 
-    /// `entries` gives the entries under which a value is found; nil: there is no index.
+    /// `entries` returns the index entries of a value. Without it there is no index.
     package init(entries: (@Sendable (Value) -> [String])? = nil) { self.entries = entries }
 
     package var keys: [String] { byKey.keys.sorted() }
@@ -16,14 +16,14 @@ package struct IndexedValues<Value: Sendable>: Sendable {
     /// The values under an index entry.
     package func values(_ entry: String) -> [Value] { values(index[entry] ?? []) }
 
-    /// The values under the entry with the fewest.
+    /// The values under whichever of these index entries has the fewest values.
     package func values(underShortestOf entries: [String]) -> [Value] {
         values(entries.map { index[$0] ?? [] }.min { $0.count < $1.count } ?? [])
     }
 
     private func values(_ keys: Set<String>) -> [Value] { keys.sorted().compactMap { byKey[$0] } }
 
-    /// Returns the former value. nil removes the key.
+    /// Sets the value of a key, or removes the key if `value` is nil. Returns the previous value.
     package mutating func set(_ key: String, _ value: Value?) -> Value? {
         let old = byKey[key]
         byKey[key] = value

@@ -1,5 +1,5 @@
-// Keeps a local copy of a collection up to date: a `Follower` and the values that it tells. Consumers hold compact values
-// (made by `transform`), never whole trees. Changes are delivered in order, one at a time. It must never deliver a change
+// Keeps a local copy of a collection up to date, using a `Follower`. The copy holds compact values (made by
+// `transform`), never whole JSON trees. Changes are delivered in order, one at a time. It must never deliver a change
 // that the local copy does not show yet, nor drop one silently.
 import Synchronization
 
@@ -26,8 +26,8 @@ package final class Informer<Value: Sendable>: Sendable {
     /// Held while a change is made and delivered, so that handlers see changes in order.
     private let handlers: Mutex<[Handler]>
 
-    /// `transform` makes the value that is kept; nil leaves the object out (it then counts as deleted). `indexes` gives
-    /// the entries under which `values` finds it.
+    /// `transform` makes the value that is kept; if it returns nil, the object counts as deleted. `indexes` returns the
+    /// index entries under which `values` finds a value.
     package init(
         _ client: any ObjectClient, _ scope: InformerScope, transform: @escaping @Sendable (JSON) -> Value?,
         indexes: (@Sendable (Value) -> [String])? = nil
@@ -39,8 +39,8 @@ package final class Informer<Value: Sendable>: Sendable {
         handlers = Mutex([])
     }
 
-    /// Adds a handler; it first gets what is there already as `.added`. Handlers run on the informer's task, may read
-    /// the local copy, and must neither block nor add handlers.
+    /// Adds a handler, which first receives all existing values as `.added`. Handlers run on the informer's task, may
+    /// read the local copy, and must neither block nor add handlers.
     package func onChange(_ handler: @escaping Handler) {
         handlers.withLock { handlers in
             let values = state.withLock { $0.values.byKey }
@@ -49,7 +49,7 @@ package final class Informer<Value: Sendable>: Sendable {
         }
     }
 
-    /// Begins to follow; does nothing when it already does.
+    /// Starts following the collection, unless it has already started.
     package func start() {
         state.withLock { state in
             guard state.task == nil else { return }
@@ -62,7 +62,7 @@ package final class Informer<Value: Sendable>: Sendable {
         }
     }
 
-    /// Begins to follow, and returns once the first list has been delivered. The end of the caller's task stops it.
+    /// Starts the informer and returns once the first list has been delivered. Cancelling the caller's task stops it.
     package func startAndSync() async {
         start()
         await withTaskCancellationHandler {
@@ -105,7 +105,7 @@ package final class Informer<Value: Sendable>: Sendable {
     package var count: Int { state.withLock { $0.values.byKey.count } }
     /// The values under an index entry, ordered by key.
     package func values(_ entry: String) -> [Value] { state.withLock { $0.values.values(entry) } }
-    /// The values under the entry with the fewest, ordered by key.
+    /// The values under whichever of these index entries has the fewest values, ordered by key.
     package func values(underShortestOf entries: [String]) -> [Value] {
         state.withLock { $0.values.values(underShortestOf: entries) }
     }
@@ -136,7 +136,7 @@ struct InformerState<Value: Sendable> {
     var lists = 0
 }
 
-// The news of the follower.
+// Handling the follower's updates.
 extension Informer {
     private func take(_ news: FollowerNews<(String, Value)>) {
         switch news {
@@ -144,7 +144,7 @@ extension Informer {
         case .changed(.added(let object)), .changed(.modified(let object)): apply(object, transform(object))
         case .changed(.deleted(let object)): apply(object, nil)
         case .changed(.bookmark(let version)): state.withLock { $0.advance(to: version) }
-        // The copy stays as it is until the follower goes on.
+        // The copy stays unchanged until the follower reconnects.
         case .failed: break
         }
     }
@@ -187,7 +187,8 @@ extension Informer {
 }
 
 extension InformerState {
-    /// nil as value removes the key; nil as answer: nothing has changed.
+    /// Sets the value of a key, or removes the key if `value` is nil. Returns the change, or nil if there was nothing
+    /// to remove.
     mutating func set(_ key: String, _ value: Value?) -> InformerChange<Value>? {
         switch (values.set(key, value), value) {
         case (let old?, let new?): .updated(key: key, old: old, new: new)

@@ -1,5 +1,5 @@
-// How a master tells balancers whether it hears a leader: a header of its answers to `/livez` and `/healthz`. Masters
-// of earlier versions do not send it, so that a missing header says nothing.
+// The header in responses to `/livez` and `/healthz` that tells load balancers whether a master has a leader. Masters
+// of earlier versions do not send it, so a missing header means that the state is unknown.
 
 package enum LeaderHeader {
     package static let name = "tern-leader"

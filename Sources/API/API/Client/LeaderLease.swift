@@ -1,6 +1,6 @@
-// The Lease object that shows which master leads a control loop. It has no other effect: Raft decides who leads, and
-// the fence in the loop's client stops the writes of a former leader. Renewed while active; taken over without waiting
-// for the old holder's time to run out.
+// The Lease object that shows which master leads a control loop. It has no other effect: Raft elects the leader, and
+// the fence in the loop's client stops the writes of a former leader. A new leader takes the Lease over without waiting
+// for it to expire.
 
 /// Keeps a Lease in `kube-system` up to date between `run` and cancellation.
 package struct LeaderLease: Sendable {
@@ -35,7 +35,7 @@ package struct LeaderLease: Sendable {
         return lease
     }
 
-    /// Renews until the task is cancelled; a renewal that fails is tried again with the next.
+    /// Renews the Lease until the task is cancelled. A failed renewal is retried at the next interval.
     package func run(_ client: any ObjectClient) async {
         while !Task.isCancelled {
             await renew(client)

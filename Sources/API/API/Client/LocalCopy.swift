@@ -1,8 +1,8 @@
-// Brings a new leader's local copies up to date. They are filled while another master leads, and its last writes may
-// still be on their way when leadership moves. A control loop that acted on such a copy would repeat these writes: a
-// job would get pods twice, or count one twice.
+// Brings a new leader's informers up to date. They are filled while another master leads, and may not have received its
+// last writes when leadership moves. A control loop that acted on such a stale copy would repeat those writes: a job
+// would get pods twice, or count one twice.
 
-/// An informer, whatever it keeps.
+/// An informer of any value type.
 package protocol LocalCopy: Sendable {
     /// The revision that the copy shows.
     var resourceVersion: String { get }
@@ -13,10 +13,10 @@ extension Informer: LocalCopy {}
 
 /// Limits of `ObjectClient.bringUpToDate`.
 private enum CatchUp {
-    /// After this time the loops act on the objects that the copies show: a copy that cannot follow its collection must
-    /// not stop all others for ever.
+    /// The longest wait. After it the loops start with their copies as they are: one informer that cannot follow its
+    /// collection must not block all loops for ever.
     static let secondsMax: Int64 = 60
-    /// A watch that has begun meanwhile did not get the last bookmark.
+    /// The interval at which bookmarks are requested again, because a watch that started later missed the last one.
     static let bookmarkMilliseconds: Int64 = 500
     static let pauseMilliseconds: Int64 = 5
 }
@@ -33,7 +33,7 @@ extension ObjectClient {
                 let present = UInt64(try await requestBookmarks())
                 wanted = wanted ?? present
             } catch {
-                // Without a majority there is no present revision; the next round asks again.
+                // Without a majority the current revision cannot be read; the next round tries again.
                 await Self.pause(CatchUp.bookmarkMilliseconds)
                 continue
             }
@@ -51,7 +51,7 @@ extension ObjectClient {
         return true
     }
 
-    /// A cancelled sleep just ends early: the loops look at the cancellation themselves.
+    /// Sleeps, and returns early when cancelled. The callers check for cancellation themselves.
     private static func pause(_ milliseconds: Int64) async {
         do { try await Task.sleep(for: .milliseconds(milliseconds)) } catch { return }
     }

@@ -1,6 +1,6 @@
-// The border between everything that works with objects (control loops, scheduler, kubelet, proxy, DNS) and the API
-// server. Two implementations: in-process on a master (it carries the fence of the leader's term), HTTP everywhere
-// else. Objects are whole trees with apiVersion and kind. A refusal is the Status object that the server answered.
+// The interface through which control loops, scheduler, kubelet, proxy and DNS use the API server. It has two
+// implementations: in-process on a master (fenced by the leader's term), and HTTP everywhere else. Objects are whole
+// JSON trees with apiVersion and kind. An error is the Status object that the server returned.
 
 /// The answer to a list.
 package struct ObjectList: Sendable {
@@ -22,9 +22,9 @@ package struct ListOptions: Sendable, Hashable {
     /// Selectors in their textual form; "" selects all.
     package var labelSelector: String
     package var fieldSelector: String
-    /// "" = linearizable, "0" = whatever is in memory, else "not older than".
+    /// "" for a linearizable read, "0" for the server's local state, or else the oldest acceptable revision.
     package var resourceVersion: String
-    /// At most so many objects; 0 = no limit.
+    /// The maximum number of objects; 0 for no limit.
     package var limit: Int
     package var continueToken: String
 
@@ -47,7 +47,7 @@ package enum WatchEvent: Sendable {
     case deleted(JSON)
     case bookmark(resourceVersion: String)
 
-    /// The revision at which a watch goes on after this event.
+    /// The revision at which a watch resumes after this event.
     package var resourceVersion: String {
         switch self {
         case .added(let object), .modified(let object), .deleted(let object): object.resourceVersion
@@ -56,11 +56,11 @@ package enum WatchEvent: Sendable {
     }
 }
 
-/// A watch under way: it ends by finishing (begin again at the last resourceVersion) or by throwing a `StatusError`
-/// (when expired: list again). Dropping the stream ends the watch at the server.
+/// An open watch. If it finishes, watch again from the last resourceVersion. If it throws a `StatusError` that says
+/// that the revision has expired, list again. Dropping the stream ends the watch at the server.
 package typealias WatchStream = AsyncThrowingStream<WatchEvent, any Error>
 
-/// How a patch is written.
+/// The format of a patch, by its content type.
 package enum PatchType: String, Sendable {
     case json = "application/json-patch+json"
     case merge = "application/merge-patch+json"
@@ -70,11 +70,11 @@ package enum PatchType: String, Sendable {
 
 /// How an object is deleted.
 package struct DeleteOptions: Sendable, Hashable {
-    /// Seconds; nil = the kind's default.
+    /// The grace period; nil for the kind's default.
     package var gracePeriodSeconds: Int?
     /// `Background`, `Foreground`, `Orphan`; nil = the kind's default.
     package var propagationPolicy: String?
-    /// Delete only when these still hold.
+    /// Preconditions: the object is deleted only if its uid and resourceVersion match those that are given.
     package var uid: String?
     package var resourceVersion: String?
 
@@ -108,8 +108,8 @@ package protocol ObjectClient: Sendable {
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError)
         -> WatchStream
-    /// Asks for a bookmark on each watch that was begun through this client or its siblings. It comes after all changes
-    /// up to the revision that is returned, which is the present one.
+    /// Requests a bookmark on each watch of this client and its siblings, and returns the current revision. The
+    /// bookmark follows all changes up to that revision.
     func requestBookmarks() async throws(StatusError) -> String
     /// Creates an object, or posts to a subresource of `name` (binding, eviction, token) and returns what that answers.
     func create(
@@ -132,7 +132,7 @@ package protocol ObjectClient: Sendable {
 }
 
 extension ObjectClient {
-    /// For clients that read whole objects only: they refuse subresources.
+    /// The default for clients that read only whole objects: it rejects subresources and parameters.
     package func get(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
@@ -141,7 +141,8 @@ extension ObjectClient {
         return try await get(resource, namespace: namespace, name: name)
     }
 
-    /// Over HTTP no bookmark can be asked for: the server sends them from time to time.
+    /// The default for HTTP, which has no request for bookmarks: the server sends them periodically. It only returns
+    /// the current revision.
     package func requestBookmarks() async throws(StatusError) -> String {
         try await list(.namespaces, namespace: nil, ListOptions(limit: 1)).resourceVersion
     }

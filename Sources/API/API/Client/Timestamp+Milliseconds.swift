@@ -1,4 +1,4 @@
-// Control loops count time in whole milliseconds since 1970; this joins that to the texts of objects.
+// Converts between the timestamps in objects and whole milliseconds since 1970, which control loops use.
 
 extension Timestamp {
     /// `2006-01-02T15:04:05Z`, from milliseconds.
@@ -9,7 +9,7 @@ extension Timestamp {
     /// `2006-01-02T15:04:05.000000Z`, from milliseconds.
     package static func microseconds(_ milliseconds: Int64) -> String { microText(Double(milliseconds) / 1000) }
 
-    /// Milliseconds since 1970; nil when the text is no time.
+    /// Parses a timestamp into milliseconds since 1970; nil if it is invalid.
     package static func milliseconds(_ text: String) -> Int64? {
         guard let seconds = parse(text), abs(seconds) < 1e14 else { return nil }
         return Int64((seconds * 1000).rounded())

@@ -1,13 +1,14 @@
-// The addresses of a Service of type LoadBalancer that workers announce on their network. The masters name them in an
-// annotation; addresses that another program put into the status are that program's to announce.
+// The addresses of a Service of type LoadBalancer that workers announce on their network. The masters list them in an
+// annotation. Workers do not announce addresses that another program put into the status.
 
 package enum AnnouncedAddress {
-    /// Addresses with commas between them.
+    /// The annotation that lists the addresses, separated by commas.
     package static let annotation = "tern.local/announced-addresses"
 
     package static func text(_ addresses: [String]) -> String { addresses.joined(separator: ",") }
 
-    /// The addresses that are named and also in the status, which users who may edit Services cannot write.
+    /// The addresses that are both in the annotation and in the status. The annotation alone is not trusted, because
+    /// any user who may edit the Service can write it.
     package static func all(of service: JSON) -> [String] {
         guard service["spec", "type"] == "LoadBalancer", let text = service.annotations[annotation] else { return [] }
         let named = Set(text.split(separator: ",").map(String.init))

@@ -1,16 +1,16 @@
-// The keys of the cluster that a node uses, in an annotation of its Node: by it the command that replaces a key knows
-// when every node has the new one. Pure.
+// The cluster keys that a node uses, as reported in an annotation of its Node. The command that rotates a key reads it
+// to learn when every node has the new key. Pure.
 
 package struct NodeKeys: Hashable, Sendable {
     package static let annotation = "tern.local/keys"
-    /// Members that masters add to the cluster's settings for nodes: the authorities as PEM, the one that signs first,
+    /// Fields that masters add to the cluster settings for nodes: the CA certificates as PEM (the signing CA first),
     /// and the ID of the key that signs tokens.
     package static let authorities = "authorities"
     package static let tokenKey = "tokenKey"
 
-    /// Fingerprints of the authorities that the node trusts.
+    /// The fingerprints of the CAs that the node trusts.
     package var trusted: [String] = []
-    /// Those that signed its own certificates.
+    /// The fingerprints of the CAs that signed the node's own certificates.
     package var issuers: [String] = []
     /// The ID of the key that signs the tokens of its pods.
     package var tokens = ""
@@ -23,7 +23,7 @@ package struct NodeKeys: Hashable, Sendable {
         ("trusted", \.trusted), ("issuers", \.issuers)
     ]
 
-    /// nil: the node runs a program that does not tell.
+    /// Parses the Node's annotation; nil if the node does not report its keys.
     package init?(_ node: JSON) {
         guard let text = node.annotations[Self.annotation] else { return nil }
         for part in text.split(separator: " ") {

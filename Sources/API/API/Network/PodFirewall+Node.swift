@@ -1,10 +1,9 @@
-// A node's own knowledge of its pods' network: their addresses, from the instant at which they have them, and which
-// of them a NetworkPolicy selects. With it the masters' firewall also holds for pods that start while no master
-// answers. Pure.
+// Tracks on a node which addresses its pods have, from the moment they get them, and which pods a NetworkPolicy
+// selects. This lets the node enforce policies for pods that start while no master is reachable. Pure.
 
 /// A pod with a network of its own, as its node knows it.
 package struct NetworkedPod: Sendable, Hashable {
-    /// By this name masters and nodes speak of the pod.
+    /// The identifier that masters and nodes both use for the pod.
     package let id: String
     package let isStatic: Bool
     package var namespace: String
@@ -19,20 +18,20 @@ package struct NetworkedPod: Sendable, Hashable {
         (self.isStatic, self.namespace, self.labels, self.addresses) = (isStatic, namespace, labels, addresses)
     }
 
-    /// The uid. A static pod and its mirror in the API have different uids, but the same name.
+    /// The pod's uid, or `namespace/name` for a static pod, because its mirror pod has a different uid.
     package static func id(uid: String, namespace: String, name: String, isStatic: Bool) -> String {
         isStatic ? "\(namespace)/\(name)" : uid
     }
 }
 
-/// The pods that one NetworkPolicy closes, and in which directions.
+/// The pods that one NetworkPolicy isolates, and in which directions.
 package struct PodIsolation: Sendable, Hashable {
     package let namespace: String
     private let selector: MatchSelector
     private let closesIngress: Bool
     private let closesEgress: Bool
 
-    /// nil for a policy that is being deleted.
+    /// Reads a NetworkPolicy; nil if it is being deleted.
     package init?(_ policy: JSON) {
         if policy.isBeingDeleted { return nil }
         let types = (policy["spec", "policyTypes"]?.elements ?? ["Ingress"]).compactMap(\.string)
@@ -41,7 +40,7 @@ package struct PodIsolation: Sendable, Hashable {
         (closesIngress, closesEgress) = (types.contains("Ingress"), types.contains("Egress"))
     }
 
-    /// Closes what the masters have not opened yet.
+    /// Denies all traffic in each isolated direction for which the masters have sent no rules yet.
     fileprivate func close(_ rules: inout PodFirewall.Pod) {
         if closesIngress && rules.ingress == nil { rules.ingress = [] }
         if closesEgress && rules.egress == nil { rules.egress = [] }
@@ -55,28 +54,29 @@ package struct PodIsolation: Sendable, Hashable {
 /// The pods of one node that have a network, and the rules for their present addresses.
 package struct NodeFirewall: Sendable {
     private var pods: [String: NetworkedPod] = [:]
-    /// No other pod runs on the node.
+    /// Whether `pods` contains every pod that runs on the node.
     private var isComplete = false
-    /// The policies that selected a pod when the node first knew it, by the pod's id. They close it until the masters
-    /// have named its rules. A later policy closes it together with these rules: what it allows is never interrupted.
+    /// The policies that selected a pod when the node first saw it, by pod ID. They isolate the pod until the masters
+    /// send its rules. A later policy takes effect only with the masters' rules, so the traffic that it allows is never
+    /// interrupted.
     private var first: [String: Set<PodIsolation>] = [:]
 
     package init() {}
 
-    /// Takes all pods that run.
+    /// Replaces the known pods with all pods that are running.
     package mutating func set(_ all: [NetworkedPod]) {
         pods = Dictionary(all.map { ($0.id, $0) }) { $1 }
         first = first.filter { pods[$0.key] != nil }
         isComplete = true
     }
 
-    /// Takes a pod that is about to run. Its addresses are nobody else's any more.
+    /// Adds a pod that is about to start, and removes its addresses from all other pods.
     package mutating func add(_ pod: NetworkedPod) {
         for id in pods.keys { pods[id]?.addresses.removeAll(where: pod.addresses.contains) }
         pods[pod.id] = pod
     }
 
-    /// The rules of the masters, at the addresses that the pods have now. `policies`: nil while they are not known.
+    /// The masters' rules, applied to the pods' current addresses. `policies` is nil until the policies are known.
     package mutating func rules(_ masters: PodFirewall, _ policies: Set<PodIsolation>?) -> PodFirewall {
         var firewall = masters
         firewall.named = nil

@@ -13,7 +13,7 @@ package struct PodFirewall: Sendable, Hashable {
     package struct Ports: Sendable, Hashable {
         /// "TCP", "UDP" or "SCTP".
         package var transport: String
-        /// nil: all ports.
+        /// The port range; nil for all ports.
         package var range: ClosedRange<Int64>?
 
         package init(transport: String, range: ClosedRange<Int64>?) {
@@ -24,10 +24,10 @@ package struct PodFirewall: Sendable, Hashable {
 
     /// A connection is allowed when its other end is in `peers`, not in `except`, and its port is in `ports`.
     package struct Rule: Sendable, Hashable {
-        /// Addresses and ranges, in order; nil: every address.
+        /// The allowed addresses and CIDR ranges, in order; nil for every address.
         package var peers: [String]?
         package var except: [String]
-        /// nil: every port of every protocol.
+        /// The allowed ports; nil for every port of every protocol.
         package var ports: [Ports]?
 
         package init(peers: [String]?, except: [String] = [], ports: [Ports]?) {
@@ -37,7 +37,7 @@ package struct PodFirewall: Sendable, Hashable {
         }
     }
 
-    /// The rules of one pod by their numbers; nil: no policy restricts that direction.
+    /// The rules of one pod, as indexes into `rules`. A direction is nil if no policy restricts it.
     package struct Pod: Sendable, Hashable {
         package var ingress: [Int]?
         package var egress: [Int]?
@@ -49,10 +49,10 @@ package struct PodFirewall: Sendable, Hashable {
     }
 
     package var rules: [Rule] = []
-    /// The pods by address, as the masters know it. Nodes of earlier releases go by this alone.
+    /// The pods by the addresses that the masters know. Nodes of earlier releases use only this.
     package var pods: [String: Pod] = [:]
-    /// The same pods by `NetworkedPod.id`, and those that have no address yet: their node gives them one, and knows it
-    /// first. Nil: a master of an earlier release wrote this.
+    /// The pods by `NetworkedPod.id`, including those whose address the masters do not know yet: the node assigns it
+    /// and so knows it first. Nil if a master of an earlier release wrote the ConfigMap.
     package var named: [String: Pod]?
 
     package init() {}
@@ -65,7 +65,7 @@ package struct PodFirewall: Sendable, Hashable {
     }
 }
 
-/// As a ConfigMap.
+/// Conversion to and from a ConfigMap.
 extension PodFirewall {
     /// The data of the ConfigMap. Peers that several rules share are written once.
     package var data: JSON {
@@ -97,7 +97,7 @@ extension PodFirewall {
         return [Self.dataKey: .string(String(decoding: text.serialized(), as: UTF8.self))]
     }
 
-    /// nil: the map contains no firewall. Unreadable rules allow nothing.
+    /// Parses a ConfigMap; nil if it contains no firewall. A rule that cannot be read allows nothing.
     package init?(_ map: JSON) {
         guard let text = map["data", Self.dataKey]?.string else { return nil }
         let tree: JSON

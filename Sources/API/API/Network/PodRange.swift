@@ -1,16 +1,17 @@
-// The range of pod addresses of one family, from which each node gets a part. Pure.
+// The cluster's range of pod addresses of one IP family, from which each node gets a subnet. Pure.
 
-/// A range that nodes' ranges are cut from.
+/// A range that is divided into subnets for nodes.
 package struct PodRange: Sendable, Hashable {
-    /// Bits between the cluster's range and a node's: IPv6 ranges would otherwise have more parts than can be counted.
+    /// The maximum difference between the prefix lengths of an IPv6 range and of a node's subnet. It bounds the number
+    /// of subnets.
     private static let partBitsMax = 16
 
     package let range: CIDR
-    /// The prefix length of a node's part.
+    /// The prefix length of a node's subnet.
     package let nodePrefix: Int
 
-    /// One range of `--cluster-cidr`; `nodePrefix` nil: 24 for IPv4, 64 for IPv6. nil when the text is no range or the
-    /// parts do not fit into it.
+    /// Parses one range of `--cluster-cidr`. `nodePrefix` defaults to 24 for IPv4 and 64 for IPv6. Returns nil if the
+    /// text is not a range, or if subnets of that size do not fit into it.
     package init?(_ text: String = "10.244.0.0/16", nodePrefix: Int? = nil) {
         guard let range = CIDR(text) else { return nil }
         let (first, last) = range.isV4 ? (8, 30) : (16, 126)
@@ -34,7 +35,7 @@ package struct PodRange: Sendable, Hashable {
         return "\(IPAddress(family, number: number)?.description ?? "")/\(nodePrefix)"
     }
 
-    /// The indexes that a range covers; foreign ranges cover none.
+    /// The indexes of the node ranges that the CIDR `text` overlaps; nil if it lies outside this range.
     package func indexes(of text: String) -> ClosedRange<UInt32>? {
         guard let other = CIDR(text), other.overlaps(range) else { return nil }
         let base = range.address.number

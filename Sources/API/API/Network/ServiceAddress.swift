@@ -7,7 +7,7 @@ package enum ServiceAddress {
     /// The value of `managedBy` on addresses of Services.
     package static let allocator = "ipallocator.k8s.io"
 
-    /// Without uid and creation time, which the server sets.
+    /// Builds the IPAddress object. The server sets its uid and creation time.
     package static func object(_ address: String, namespace: String, service: String) -> JSON {
         [
             "kind": "IPAddress", "apiVersion": "networking.k8s.io/v1",
@@ -33,7 +33,7 @@ package enum ServiceAddress {
         return "\(parent["namespace"]?.string ?? "")/\(parent["name"]?.string ?? "")"
     }
 
-    /// The addresses that a Service has, in canonical form: none for a headless one and for an external name.
+    /// The cluster IPs of a Service in canonical form. Headless and ExternalName Services have none.
     package static func all(of service: JSON) -> [String] {
         if service["spec", "type"] == "ExternalName" { return [] }
         let texts = (service["spec", "clusterIPs"]?.elements ?? []).compactMap(\.string).filter { $0 != "None" }

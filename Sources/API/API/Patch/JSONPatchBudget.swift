@@ -1,11 +1,11 @@
-// Limits the cost of one JSON Patch: a few operations can copy a part into itself until the result has gigabytes, nest
-// it deeper than it can be read again, or search through a large list ten thousand times. Upstream limits the bytes
-// that `copy` adds; depth and work are limited here too. A value; one for each application of a patch.
+// Limits the cost of one JSON Patch. A few operations can copy a value into itself until the result has gigabytes, nest
+// it too deeply to be parsed again, or search a large list ten thousand times. Upstream limits only the bytes that
+// `copy` adds; this also limits depth and work. Each application of a patch has its own budget.
 
 struct JSONPatchBudget {
-    /// The most bytes of text that `copy` operations may add, as upstream's.
+    /// The maximum number of bytes that `copy` operations may add, as in upstream.
     static let copiedBytesMax = 3 << 20
-    /// The most members and elements that operations may pass on their way.
+    /// The maximum number of members and elements that all operations may visit while resolving their paths.
     static let stepsMax = 50_000_000
     /// How often the depth of the whole tree may be measured.
     static let measurementsMax = 64
@@ -13,14 +13,14 @@ struct JSONPatchBudget {
     private var copiedBytes = 0
     private var steps = 0
     private var measurements = 0
-    /// The tree is nowhere deeper than this.
+    /// An upper bound of the tree's depth.
     private var depth: Int
 
     init(for tree: JSON) { depth = tree.depth }
 
     private static func refusal(_ what: String) -> StatusError { Status.tooLarge("The JSON patch \(what)") }
 
-    /// Counts what a search for the last container of `path` looks at.
+    /// Charges the members and elements that are visited to resolve `path`.
     mutating func walk(_ path: [String], in tree: JSON) throws(StatusError) {
         var here: JSON? = tree
         for key in path {
@@ -34,7 +34,7 @@ struct JSONPatchBudget {
         guard steps <= Self.stepsMax else { throw Self.refusal("changes too much: limit is \(Self.stepsMax) steps") }
     }
 
-    /// Counts the text of a value that is copied.
+    /// Charges the serialized size of a value that is copied.
     mutating func copy(_ value: JSON) throws(StatusError) {
         copiedBytes += value.textBytes(atMost: Self.copiedBytesMax - copiedBytes + 1)
         guard copiedBytes <= Self.copiedBytesMax else {
@@ -70,7 +70,7 @@ struct JSONPatchBudget {
 }
 
 extension JSON {
-    /// Levels of arrays and objects.
+    /// The nesting depth of arrays and objects; 0 for a scalar.
     var depth: Int {
         switch self {
         case .array(let values): 1 + (values.lazy.map(\.depth).max() ?? 0)
@@ -79,7 +79,7 @@ extension JSON {
         }
     }
 
-    /// About the length of the text; no more is counted than `limit`.
+    /// The approximate serialized size. Counting stops at `limit`.
     func textBytes(atMost limit: Int) -> Int {
         var total = 2
         switch self {

@@ -1,11 +1,11 @@
-// JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386) on trees. Upstream's oddities are kept where clients see them:
-// `replace` of a missing member adds it. Refusals are Status objects with upstream's words. Values in, values out.
+// JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386). Upstream's deviations are kept where clients see them:
+// `replace` of a missing member adds it. Errors are Status objects with upstream's messages. No I/O.
 
 package enum Patch {
-    /// More operations are refused with 413.
+    /// The maximum number of operations in a patch; a longer one is refused with 413.
     package static let operationsMax = 10_000
 
-    /// RFC 7386. A patch that is no object is refused.
+    /// Applies a JSON Merge Patch (RFC 7386). Throws if the patch is not an object.
     package static func merge(_ patch: JSON, into object: JSON) throws(StatusError) -> JSON {
         guard case .object = patch else {
             let text =
@@ -29,7 +29,7 @@ package enum Patch {
         return .object(result.object)
     }
 
-    /// RFC 6902; `warnings` gets the unknown members of operations.
+    /// Applies a JSON Patch (RFC 6902). Unknown members of operations are reported in `warnings`.
     package static func json(_ patch: JSON, on object: JSON, warnings: inout [String]) throws(StatusError) -> JSON {
         guard case .array(let operations) = patch else {
             let text =
@@ -53,7 +53,7 @@ package enum Patch {
         return result
     }
 
-    /// The most unknown members that are reported.
+    /// The maximum number of unknown members that are reported.
     private static let warningsMax = 100
 
     private static func unknownMembers(of operation: JSON, at index: Int, room: Int) -> [String] {
@@ -90,7 +90,7 @@ struct JSONPatchOperation {
         }
     }
 
-    /// RFC 6901.
+    /// Splits a JSON Pointer (RFC 6901) into keys; nil if it is malformed.
     private static func pointer(_ text: String) -> [String]? {
         if text.isEmpty { return [] }
         guard text.hasPrefix("/") else { return nil }
@@ -99,7 +99,7 @@ struct JSONPatchOperation {
         }
     }
 
-    /// False when the operation does not fit the tree; throws when the patch asks for too much.
+    /// Applies the operation. Returns false if it does not fit the tree; throws if the budget is exceeded.
     func apply(to tree: inout JSON, _ budget: inout JSONPatchBudget) throws(StatusError) -> Bool {
         try budget.walk(path, in: tree)
         switch kind {
@@ -153,7 +153,8 @@ extension JSON {
         return (0..<limit).contains(index) ? index : nil
     }
 
-    /// Runs `change` on the container that holds the last key of `path`; false where the way does not exist.
+    /// Runs `change` on the container that holds the last key of `path`. Returns false if that container does not
+    /// exist.
     private mutating func reach(_ path: ArraySlice<String>, _ change: (inout JSON, String) -> Bool) -> Bool {
         guard let first = path.first else { return false }
         if path.count == 1 { return change(&self, first) }

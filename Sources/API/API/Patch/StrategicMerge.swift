@@ -1,9 +1,9 @@
-// Strategic merge patch: like a merge patch, but lists with a merge key merge by it, and directives (`$patch`,
-// `$retainKeys`, `$deleteFromPrimitiveList/…`, `$setElementOrder/…`) say the rest. How a list merges is in the schema
-// table. Without a definition (free-form parts) it is a plain merge patch. Values in, values out.
+// Strategic merge patch: a merge patch in which lists merge by their merge key, and which supports directives
+// (`$patch`, `$retainKeys`, `$deleteFromPrimitiveList/…`, `$setElementOrder/…`). The schema table says how each list
+// merges. Values without a schema get a plain merge patch. No I/O.
 
 extension SchemaTable {
-    /// The patched object; refuses with upstream's words.
+    /// Returns the patched object. Errors have upstream's messages.
     package func strategicMerge(_ patch: JSON, into object: JSON, as kind: GroupVersionKind) throws(StatusError) -> JSON
     {
         guard case .object(let changes) = patch else {
@@ -20,7 +20,7 @@ struct StrategicMerge {
     private static let orderPrefix = "$setElementOrder/"
     private static let deletePrefix = "$deleteFromPrimitiveList/"
 
-    /// nil: the object is to be deleted.
+    /// Merges `patch` into `target`. Returns nil if the patch deletes the object.
     func merge(_ patch: JSONObject, into target: JSONObject, _ schema: TypeSchema?) throws(StatusError) -> JSON? {
         switch patch["$patch"] {
         case nil: break
@@ -69,7 +69,7 @@ struct StrategicMerge {
         }
     }
 
-    /// Directives for lists that the patch itself does not carry.
+    /// Applies the directives for lists that the patch does not otherwise contain.
     private func applyListDirectives(
         _ patch: JSONObject, to result: inout MemberTable, _ schema: TypeSchema?
     )
@@ -103,7 +103,7 @@ struct StrategicMerge {
         }
     }
 
-    /// A value of the patch for a place where the object has none: without its directives and nulls.
+    /// Removes directives and nulls from a patch value, for a field that the object does not have yet.
     private func cleaned(_ value: JSON) -> JSON {
         switch value {
         case .object(let object):
@@ -167,8 +167,8 @@ extension StrategicMerge {
         throw Status.badRequest("map: \(Go.value(item)) does not contain declared merge key: \(key)")
     }
 
-    /// Elements that the order names come in that order (the patch's own where it states none); the others keep their
-    /// place relative to the server's order.
+    /// Sorts the elements that `order` names into that order. The other elements keep their position relative to
+    /// `serverOrder`.
     private func ordered(_ values: [JSON], by order: JSON?, key: String?, serverOrder: [JSON]) -> [JSON] {
         guard let order = order?.array else { return values }
         let name = { (value: JSON) in key.flatMap { value[$0] } ?? value }

@@ -1,5 +1,5 @@
-// Pods that show parts of the program: `kube-apiserver-m1`, `kube-proxy-w1`. They look like mirrors of static pods, but
-// no kubelet runs them, and their logs come from the program itself. Pure.
+// Pods that represent Tern's built-in components, such as `kube-apiserver-m1` and `kube-proxy-w1`. They look like
+// mirror pods, but no kubelet runs them, and their logs come from the Tern process itself. Pure.
 
 package enum ComponentPod {
     package static let namespace = "kube-system"

@@ -1,5 +1,5 @@
-// Which labels of Kubernetes' own domains a node may give itself. The API server refuses the others from a node, and a
-// worker refuses them among its flags, so that their operator learns of it at once. Pure.
+// The labels in Kubernetes' own domains that a node may set on itself. The API server rejects the others from a node. A
+// worker also rejects them in its flags, so that the operator notices at once. Pure.
 
 package enum KubeletLabels {
     private static let own: Set<String> = [
@@ -10,7 +10,7 @@ package enum KubeletLabels {
         "failure-domain.beta.kubernetes.io/zone", "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
     ]
 
-    /// Those of `keys` that are not a kubelet's to set.
+    /// The keys among `keys` that a kubelet may not set.
     package static func restricted(_ keys: some Sequence<String>) -> [String] {
         keys.filter { key in
             guard let slash = key.firstIndex(of: "/") else { return false }

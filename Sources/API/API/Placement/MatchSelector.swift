@@ -1,6 +1,5 @@
-// Label and node selectors as they stand in objects (`matchLabels`, `matchExpressions`, node selector terms), in the
-// form in which control loops match them thousands of times a second. Parsing is lenient: what is malformed matches
-// nothing.
+// Label and node selectors from objects (`matchLabels`, `matchExpressions`, node selector terms), parsed once so that
+// control loops can match them thousands of times a second. Parsing never fails: a malformed selector matches nothing.
 
 /// One condition on a set of labels.
 package struct MatchExpression: Sendable, Hashable {
@@ -72,7 +71,7 @@ package struct MatchSelector: Sendable, Hashable {
         requirements.map { $0.allSatisfy { $0.matches(labels) } } ?? false
     }
 
-    /// The same with one more condition for each of the named labels that the pod itself carries (`matchLabelKeys`).
+    /// The selector with an added requirement for each label in `keys` that the pod itself has (`matchLabelKeys`).
     package func narrowed(
         by keys: JSON?, of labels: [String: String], _ operation: MatchExpression.Operator = .in
     )
@@ -85,7 +84,7 @@ package struct MatchSelector: Sendable, Hashable {
     }
 }
 
-/// A term of a node selector: all its conditions hold; one without any matches no node.
+/// A node selector term. A node must meet all its requirements; an empty term matches no node.
 package struct NodeTerm: Sendable, Hashable {
     package var labels: [MatchExpression]
     package var fields: [MatchExpression]
@@ -103,7 +102,7 @@ package struct NodeTerm: Sendable, Hashable {
 }
 
 extension JSON {
-    /// Of a pod's spec: whether its node selector and required node affinity accept a node.
+    /// Whether the node selector and the required node affinity of this pod spec accept a node.
     package func placementAccepts(node: String, labels: [String: String]) -> Bool {
         let required = self[
             "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution", "nodeSelectorTerms"]?.array

@@ -1,10 +1,9 @@
-// The requests of a pod: the one rule by which the API server charges quotas, the scheduler counts nodes full and the
-// kubelet admits pods. Where they disagreed, a kubelet would refuse pods after they were bound. The rule is upstream's
-// (component-helpers/resource). Pure.
+// Computes the resource requests of a pod, for quotas, the scheduler and the kubelet's admission. They must agree, or a
+// kubelet would reject pods after they were bound. The rule is upstream's (component-helpers/resource). Pure.
 
 package enum PodResources {
-    /// The sum of the containers that run side by side, or what one init container needs while the sidecars before it
-    /// run. `list` is `requests` or `limits`.
+    /// The sum over the containers and sidecars or, if greater, the need of one init container plus the sidecars that
+    /// start before it. `list` is `requests` or `limits`.
     package static func ofContainers(_ spec: JSON, _ list: String) -> ResourceAmounts {
         var total = ResourceAmounts()
         for container in spec["containers"]?.elements ?? [] { total.add(ResourceAmounts(container["resources", list])) }
@@ -35,15 +34,15 @@ package enum PodResources {
         guard withOverhead else { return total }
         for member in spec["overhead"]?.object ?? [:] {
             guard let extra = Quantity(member.value) else { continue }
-            // The overhead alone makes no limit for a pod that has none.
+            // Overhead is not added to a limit that the pod does not have.
             if list == "limits" && total[member.key]?.isZero ?? true { continue }
             total[member.key] = (total[member.key] ?? .zero) + extra
         }
         return total
     }
 
-    /// The pod's share of its node. While a resize is under way, what the spec asks for, what the node has promised
-    /// and what is in place differ: the greatest counts. A resize that the node can never grant does not count.
+    /// The resources that the pod occupies on its node. During a resize this is the maximum of the requested, the
+    /// allocated and the actual amounts. A request that the node can never grant does not count.
     package static func held(_ pod: JSON) -> ResourceAmounts {
         let asked = demand(pod["spec"] ?? .null, "requests")
         let (promised, inPlace) = (pod["status", "allocatedResources"], pod["status", "resources", "requests"])
@@ -60,7 +59,7 @@ package enum PodResources {
         }
     }
 
-    /// Whether a pod may ask for it as a whole.
+    /// Whether the resource may be specified at pod level.
     package static func isPodLevel(_ name: String) -> Bool {
         name == "cpu" || name == "memory" || name.hasPrefix("hugepages-")
     }

@@ -1,12 +1,12 @@
-// The QoS class of a pod: the API server writes it into the status of a new pod, the kubelet makes groups, shares and
-// the order of evictions by it. The rule is upstream's (helper/qos). Pure.
+// The QoS class of a pod. The API server writes it into the status of a new pod; the kubelet derives cgroups, CPU
+// shares and the eviction order from it. The rule is upstream's (helper/qos). Pure.
 
 package enum QualityOfService: String, Sendable {
     case guaranteed = "Guaranteed"
     case burstable = "Burstable"
     case bestEffort = "BestEffort"
 
-    /// The class that stands in the pod's status, else the one that follows from its spec.
+    /// The class in the pod's status, or else the one that follows from its spec.
     package static func of(pod: JSON) -> QualityOfService {
         pod["status", "qosClass"]?.string.flatMap(QualityOfService.init) ?? of(pod["spec"])
     }
@@ -25,7 +25,7 @@ package enum QualityOfService: String, Sendable {
         return isLimited && requests == limits ? .guaranteed : .burstable
     }
 
-    /// Amounts of the pod itself decide alone.
+    /// The `resources` that decide the class: the pod-level ones if there are any, or else those of all containers.
     private static func lists(of spec: JSON?) -> [JSON?] {
         if let own = spec?["resources"], !own.isNull { return [own] }
         return ["containers", "initContainers"].flatMap { spec?[$0]?.elements ?? [] }.map { $0["resources"] }

@@ -1,8 +1,8 @@
-// Amounts of resources by name, as `requests` and `limits` of containers give them, to add up and to compare. The three
-// that nearly all pods name have fields, so that the scheduler counts thousands of pods without dictionaries. Pure.
+// Resource amounts by name, as in `requests` and `limits`, for adding and comparing. CPU, memory and ephemeral storage
+// are stored in fields, so that the scheduler can sum thousands of pods without dictionaries. Pure.
 
 package struct ResourceAmounts: Sendable, Hashable {
-    /// nil where the list does not name the resource.
+    /// The CPU amount. Like the next two fields, it is nil if the list does not name the resource.
     package var cpu: Quantity?
     package var memory: Quantity?
     /// `ephemeral-storage`.
@@ -12,8 +12,8 @@ package struct ResourceAmounts: Sendable, Hashable {
 
     package init() {}
 
-    /// From a mapping of resource names to quantities. One that cannot be read is left out: the API server has
-    /// validated it before, and neither scheduler nor kubelet may stop at it.
+    /// Parses a map from resource names to quantities. An invalid quantity is skipped: the API server has validated the
+    /// list, and neither the scheduler nor the kubelet may fail on it.
     package init(_ list: JSON?) {
         guard let object = list?.object else { return }
         for member in object { self[member.key] = Quantity(member.value) }
@@ -46,7 +46,7 @@ package struct ResourceAmounts: Sendable, Hashable {
 
     package mutating func add(_ more: ResourceAmounts) { merge(more) { $0 + $1 } }
 
-    /// The greater of both, resource by resource.
+    /// Raises each amount to that in `other`, if that is greater.
     package mutating func raise(to other: ResourceAmounts) { merge(other) { $0 < $1 ? $1 : $0 } }
 
     private mutating func merge(_ other: ResourceAmounts, _ join: (Quantity, Quantity) -> Quantity) {
@@ -61,7 +61,7 @@ package struct ResourceAmounts: Sendable, Hashable {
     }
 }
 
-/// Whole numbers, rounded up; 0 for what is not named, and for what is negative.
+/// The amounts as integers, rounded up. A missing or negative amount is 0.
 extension ResourceAmounts {
     package var milliCPU: Int64 { max(0, cpu?.milliValue ?? 0) }
     package var memoryBytes: Int64 { max(0, memory?.value ?? 0) }

@@ -1,5 +1,4 @@
-// Taints of nodes and the tolerations of pods that answer them; used by the scheduler, the eviction of pods and daemon
-// sets.
+// Node taints and pod tolerations, as used by the scheduler, taint-based eviction and the DaemonSet controller.
 
 /// A taint of a node.
 package struct Taint: Sendable, Hashable {

@@ -1,15 +1,15 @@
-// Reads the tokens of JSON as `JSON.write` makes it: without spaces, with characters beyond the BMP unescaped. It
-// allocates nothing, except for numbers that are no integers. Any other text, valid or not, throws `UnusualText`.
-// It must never read outside its buffer. Zeros follow the text, no token contains a zero, and no step goes past a byte
-// that it has not matched: so each loop stops at the end without comparing positions.
+// A tokenizer for the JSON that `JSON.write` produces: no white space, and characters beyond the BMP unescaped. It
+// allocates only for non-integer numbers. Any other input, valid or not, throws `UnusualText`. It must never read
+// outside its buffer. Zero bytes follow the input, no token contains a zero, and the reader never passes a byte that it
+// has not matched, so each loop stops at the end without a bounds check.
 
-/// The text needs the full parser, which reads it or names its fault.
+/// The input needs the full parser, which either accepts it or reports the error.
 struct UnusualText: Error {}
 
 struct CompactText {
     /// Zero bytes that must follow the text: strings are scanned 8 bytes at a time.
     static let paddingBytes = 8
-    /// Deeper nesting throws.
+    /// The maximum nesting depth; deeper input throws.
     static let depthMax = 64
 
     private(set) var at: UnsafePointer<UInt8>
@@ -45,14 +45,14 @@ struct CompactText {
         return true
     }
 
-    /// Enters an object or an array; false when it is empty, and has been left again.
+    /// Enters an object or an array. If it is empty, consumes its end too and returns false.
     @inline(__always)
     mutating func enter(_ open: Unicode.Scalar, _ close: Unicode.Scalar) throws(UnusualText) -> Bool {
         try expect(open)
         return !take(close)
     }
 
-    /// After a member or an element: whether another one follows.
+    /// Returns whether another member or element follows the one just read.
     @inline(__always)
     mutating func hasMore(before close: Unicode.Scalar) throws(UnusualText) -> Bool {
         if take(",") { return true }
@@ -66,7 +66,7 @@ struct CompactText {
         return false
     }
 
-    /// A fraction or an exponent stays unread, so that the next step throws.
+    /// Reads an integer. A fraction or an exponent stays unread, so that the next step throws.
     mutating func integer() throws(UnusualText) -> Int64 {
         let isNegative = take("-")
         if take("0") { return 0 }
@@ -83,7 +83,7 @@ struct CompactText {
         return Int64(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
 
-    /// Any number.
+    /// Reads any number.
     mutating func double() throws(UnusualText) -> Double {
         guard isAt("-") || at.pointee.isDigit else { throw UnusualText() }
         var parser = JSONParser(at, end - at)
@@ -117,7 +117,7 @@ struct CompactText {
 
 // Strings.
 extension CompactText {
-    /// The content of a string of ASCII without escapes.
+    /// Reads an ASCII string without escapes, and returns its content.
     @inline(__always)
     mutating func plainString() throws(UnusualText) -> UnsafeBufferPointer<UInt8> {
         try expect("\"")
@@ -178,7 +178,7 @@ extension CompactText {
         }
     }
 
-    /// One character of 2 to 4 bytes (RFC 3629 §4).
+    /// Checks and skips one UTF-8 character of 2 to 4 bytes (RFC 3629 §4).
     private mutating func skipMultibyte() throws(UnusualText) {
         let first = at.pointee
         let lowest: UInt8 = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80
@@ -206,7 +206,7 @@ extension CompactText {
         return scalar
     }
 
-    /// Throws for a surrogate.
+    /// Reads the four hexadecimal digits of a `\u` escape. Throws for a surrogate.
     private mutating func hexadecimalScalar() throws(UnusualText) -> Unicode.Scalar {
         var code: UInt32 = 0
         for _ in 0..<4 {

@@ -1,7 +1,7 @@
-// Protobuf bodies → trees by the schema table: kubectl ≥ 1.32 and Helm send typed writes so. The envelope is
-// upstream's: `k8s\0`, then runtime.Unknown with apiVersion, kind and the message. The conventions are gogoproto's
-// (maps as repeated entries, embedded messages inline in JSON). Hostile bytes end in an error.
-// Importers of this module see the wire format too, because they catch its error.
+// Decodes protobuf request bodies into JSON trees, using the schema table. kubectl ≥ 1.32 and Helm send typed writes in
+// this format. The envelope is upstream's: `k8s\0`, then runtime.Unknown with apiVersion, kind and the message. The
+// conventions are gogoproto's (maps as repeated entries, embedded messages inline in JSON). Malformed input throws.
+// Importers of this module also see the `Protobuf` module, because they catch its error.
 @_exported import Protobuf
 
 extension SchemaTable {
@@ -44,7 +44,7 @@ struct ProtobufDecoder {
     func message(_ bytes: ArraySlice<UInt8>, _ schema: TypeSchema, depth: Int) throws(ProtobufError) -> JSONObject {
         var message = Message()
         try read(bytes, schema.wire, schema, depth, into: &message)
-        // Entries of a map are gathered as they come and looked through once.
+        // Map entries were appended as they arrived; duplicate keys are resolved here, in one pass.
         for place in message.maps {
             message.object.modify(place) { map in
                 guard case .object(var entries) = map else { return }
@@ -104,7 +104,7 @@ struct ProtobufDecoder {
         }
     }
 
-    /// One element; several when numbers are packed.
+    /// Reads one element of a list, or several if they are packed numbers.
     private func elements(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> [JSON] {
@@ -232,7 +232,7 @@ extension ProtobufDecoder {
         return .string(Timestamp.text(seconds: seconds, microseconds: isMicro ? nanoseconds / 1000 : nil))
     }
 
-    /// A message with one member for the definition's value and one for its alternative.
+    /// Reads a union type: a message with one field for the definition's value and one for its alternative.
     private func either(
         _ message: ProtobufReader, _ schema: TypeSchema, _ other: TypeAlternative, _ depth: Int
     ) throws(ProtobufError) -> JSON {

@@ -1,5 +1,6 @@
-// Trees → protobuf bodies by the schema table, with upstream's envelope. Fields go out by number; absent members are
-// left out. The tests of `ProtobufTranscoder` compare it with this encoder, so the two share no code that writes.
+// Encodes JSON trees as protobuf bodies with upstream's envelope, using the schema table. Fields are written in the
+// order of their numbers; absent members are omitted. The tests of `ProtobufTranscoder` compare it with this encoder,
+// so the two share no encoding code.
 import Protobuf
 
 extension SchemaTable {
@@ -68,7 +69,7 @@ extension SchemaTable {
 struct ProtobufEncoder {
     let table: SchemaTable
 
-    /// A member that is written: its place in the message, among the fields and in the object.
+    /// A member to write: its position in the message, its index among the fields and its index in the object.
     private typealias Present = (rank: Int, field: Int, member: Int)
 
     func message(_ object: JSONObject, _ schema: TypeSchema) throws(ProtobufError) -> [UInt8] {

@@ -1,9 +1,8 @@
 // The envelope of every protobuf body: `k8s\0`, then runtime.Unknown with apiVersion, kind and the message. It is read
-// as a whole, and written in parts, so that a large message need not be copied into it. Pure. Hostile bytes end in an
-// error.
+// as a whole but written in pieces, so that a large message need not be copied into it. Pure. Malformed input throws.
 import Protobuf
 
-/// runtime.Unknown.
+/// A decoded `runtime.Unknown` message.
 package struct ProtobufEnvelope {
     private(set) var apiVersion = ""
     private(set) var kind = ""
@@ -36,12 +35,12 @@ package struct ProtobufEnvelope {
 // Writing: `head`, the message as field `bodyField`, `tail`.
 extension ProtobufEnvelope {
     package static let bodyField: UInt32 = 2
-    /// The size of `bodyHead` at most.
+    /// The maximum size of `bodyHead`.
     package static let bodyHeadBytesMax = 11
     /// Content encoding and content type, both empty.
     package static let tail: [UInt8] = [0x1A, 0, 0x22, 0]
 
-    /// All that stands before the field of the message.
+    /// The bytes that precede the field that holds the message.
     package static func head(apiVersion: String, kind: String) -> [UInt8] {
         var output = WireBuffer(capacity: 128)
         output.append(SchemaTable.protobufMagic, count: SchemaTable.protobufMagic.count)

@@ -1,7 +1,7 @@
-// JSON text → protobuf without a tree, for answers from stored objects. The bytes are those of `encodeProtobuf` for the
-// parsed text. Text that the single pass does not take (spaces, a quantity as a number, more than 64 levels) goes
-// through the parser and the tree encoder, which also name every fault. One transcoder serves all items of a list, so
-// that an item allocates nothing. Pure.
+// Converts JSON text to protobuf without building a tree, for responses from stored objects. The result equals that of
+// `encodeProtobuf` for the parsed text. Input that the single pass does not support (white space, a quantity as a
+// number, more than 64 levels) goes through the parser and the tree encoder, which also report all errors. One
+// transcoder serves all items of a list, so that an item allocates nothing. Pure.
 import Protobuf
 
 /// Transcodes objects of one definition.
@@ -12,7 +12,7 @@ package struct ProtobufTranscoder: ~Copyable {
     private let layout: UnsafePointer<WireLayout>
     private var input = WireBuffer(capacity: 4096)
     private var transcription = Transcription()
-    /// How many objects went through a tree.
+    /// The number of objects that needed the slow path through a tree.
     package private(set) var treeCount = 0
 
     /// `schema` must be a definition of `table`.
@@ -25,8 +25,8 @@ package struct ProtobufTranscoder: ~Copyable {
     /// Adds a part of the text of the next object.
     package mutating func add(_ text: UnsafeRawBufferPointer) { input.append(text) }
 
-    /// Takes the added text, and calls `body` with its message as field `number`. With `inner`, that field is a message
-    /// whose field `inner` is the object. The bytes are valid only during the call.
+    /// Transcodes the text added so far, and calls `body` with the message encoded as field `number`. With `inner`,
+    /// that field is a wrapper message whose field `inner` is the object. The bytes are valid only during the call.
     package mutating func finish(
         asField number: UInt32, inner: UInt32? = nil, _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(ProtobufError) {

@@ -7,7 +7,7 @@ import System
 struct Transcription: ~Copyable {
     private var text: CompactText
     var output = WireBuffer(capacity: 4096)
-    /// For each open message, by depth and index of the field: where the field stands in the output.
+    /// The output range of each field of the open messages, by depth and field index.
     private let places: UnsafeMutablePointer<Range<Int>>
 
     init() {
@@ -17,7 +17,7 @@ struct Transcription: ~Copyable {
 
     deinit { places.deallocate() }
 
-    /// Appends the fields of the object that is the whole of a text.
+    /// Transcodes the one object in `whole` and appends its fields to the output.
     mutating func run(_ whole: CompactText, _ layout: UnsafePointer<WireLayout>) throws(UnusualText) {
         text = whole
         try fields(layout, depth: 0)
@@ -53,7 +53,8 @@ struct Transcription: ~Copyable {
         output.remove(start..<end)
     }
 
-    /// Appends copies of written fields by number, with the embedded messages around them that JSON does not show.
+    /// Appends copies of the written fields in the order of their numbers, wrapped in the embedded messages that JSON
+    /// inlines.
     private mutating func appendOrdered(
         _ fields: UInt64, _ layout: UnsafePointer<WireLayout>, _ places: UnsafePointer<Range<Int>>, level: Int
     ) {
@@ -128,7 +129,7 @@ extension Transcription {
         output.close(start)
     }
 
-    /// Values that are messages, or bytes.
+    /// Writes a length-delimited value: a message or bytes.
     private mutating func delimited(
         _ type: WireField.Value, _ layout: UnsafePointer<WireLayout>?, _ number: UInt32, _ depth: Int
     ) throws(UnusualText) {
@@ -161,7 +162,7 @@ extension Transcription {
         output.field(2, varint: UInt64(bitPattern: parts.nanoseconds))
     }
 
-    /// RawExtension and FieldsV1: the text itself.
+    /// Writes a RawExtension or FieldsV1, whose field 1 holds the JSON text itself.
     private mutating func raw(_ depth: Int) throws(UnusualText) {
         let first = text.at
         try text.skipValue(depth: depth + 1)
@@ -185,7 +186,7 @@ extension Transcription {
         }
     }
 
-    /// Text with line breaks throws, as does all that `Base64.decode` refuses.
+    /// Decodes a base64 string into the output. Throws for line breaks and for any input that `Base64.decode` rejects.
     private mutating func base64() throws(UnusualText) {
         let digits = try text.plainString()
         guard digits.count % 4 == 0 else { throw UnusualText() }

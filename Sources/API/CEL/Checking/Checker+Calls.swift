@@ -1,9 +1,11 @@
 // CEL type checker: resolves a call to the function overloads that it can refer to.
 
 extension Checker {
+    /// Checks a call and returns the type of its result. `target` is the receiver: `a` in `a.f(b)`.
     mutating func call(
         _ function: String, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> CELType {
+        // The parser represents the optional field selection `a.?b` as a call with the arguments `a` and "b".
         if function == Operator.optionalSelect, case .literal(.string(let field)) = arguments[1].kind {
             check(arguments[1])
             return unifier.resolved(select(field, of: arguments[0], expression, isOptional: true))
@@ -42,6 +44,7 @@ extension Checker {
             guard unifier.assign(types, to: signature.parameters) else { continue }
             expression.overloads.append(overload)
             let found = unifier.resolved(signature.result)
+            // If several overloads match and their result types differ, the result is `dyn`.
             result = result.map { $0 == .dynamic || $0 == found ? $0 : .dynamic } ?? found
         }
         if let result { return result }

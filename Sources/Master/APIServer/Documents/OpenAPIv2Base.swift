@@ -5,7 +5,7 @@ import Objects
 import Synchronization
 
 final class OpenAPIv2Base: Sendable {
-    /// The document as text, in parts to which members can be added.
+    /// The serialized document in three pieces. Each lacks its closing brace, so that members can be appended.
     struct Text: Sendable {
         private let head: [UInt8]
         private let paths: [UInt8]
@@ -58,7 +58,7 @@ final class OpenAPIv2Base: Sendable {
         schema.served.filter { $0.custom == nil }.map(\.resource)
     }
 
-    /// Whether the part would be the same for another table.
+    /// Whether this cache is valid for `schema`, which is the case if that serves the same built-in resources.
     func fits(_ schema: SchemaTable) -> Bool { Self.builtIn(schema) == resources }
 
     var json: Text {

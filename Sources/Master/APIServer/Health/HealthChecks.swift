@@ -6,7 +6,8 @@ import NIOCore
 import NetHTTP
 import Objects
 
-/// nil: this master has no such check; else what is wrong, or nothing.
+/// Returns the health check of the KMS plugins, or nil if this master has none. `problem` is nil while they are
+/// healthy.
 package typealias PluginHealth = @Sendable () -> (name: String, problem: String?)?
 
 struct HealthChecks: Sendable {
@@ -24,7 +25,7 @@ struct HealthChecks: Sendable {
     private static let noSpace =
         "writes that need room are refused: the store is at its limit, or too many masters' disks are nearly full"
 
-    /// Answers `/livez`, `/livez/etcd`, ...; false: the path is not a health path.
+    /// Answers `/livez`, `/livez/etcd` and the like. Returns false if the path is not a health endpoint.
     func respond(_ exchange: Exchange, isDraining: Bool) -> Bool {
         let segments = exchange.path.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(
             String.init)
@@ -34,7 +35,9 @@ struct HealthChecks: Sendable {
         // data key.
         let plugins = root == "healthz" ? plugins() : nil
         if let plugins { names.insert(plugins.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
+        // The failed checks with their reasons. Up to here only the KMS check can have failed.
         let sick = plugins.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
+        // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let only = segments.dropFirst().joined(separator: "/")
         if segments.count > 1 && !names.contains(only) {
             exchange.text(404, "404 page not found\n")

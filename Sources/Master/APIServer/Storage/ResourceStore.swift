@@ -23,13 +23,15 @@ package struct ResourceStore: Sendable {
     package let store: any ReplicatedStore
     let catalogue: LiveCatalogue
     let policy: Policy
+    /// Caches the parsed JSON of stored objects.
     let trees: TreeCache
+    /// Tracks the revision at which an RBAC object last changed. Compiled RBAC rules are cached until it changes.
     let roles = ChangeStamp(prefix: "/registry/rbac.authorization.k8s.io/")
     let pods = PodIndex()
     let eventLease = EventLease()
     let quotas = QuotaLedger()
     let admissions = LiveAdmissionRegistry()
-    /// nil: webhooks cannot be called.
+    /// Calls admission webhooks; nil if this server cannot call any.
     let webhooks: WebhookCaller?
     let converter: ObjectConverter
     package let journal: PodJournal
@@ -60,8 +62,8 @@ package struct ResourceStore: Sendable {
         ViewReader(view: view, schema: schema, trees: trees, pods: pods, stamp: nil)
     }
 
-    /// A reader of the current state. The change stamp is read before the view, so rules compiled from the view are
-    /// never older than their stamp.
+    /// A reader of the current state. The revision of the last RBAC change is read before the view, so that cached RBAC
+    /// rules are never older than the revision that they are cached under.
     package func reader() -> ViewReader {
         let stamp = roles.stamp
         return ViewReader(view: store.view(), schema: schema, trees: trees, pods: pods, stamp: stamp)
@@ -80,7 +82,8 @@ package struct ResourceStore: Sendable {
         return policy.kinds.behavior(call.resource.resource)
     }
 
-    /// Rebinds a write to the CRD in a view, which may be newer than the one that decoded the object.
+    /// Returns the call and the object of a custom resource, adapted to its CRD as stored in `view`. The CRD may have
+    /// changed since the request was decoded.
     func defined(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
         guard let custom = call.resource.custom else { return (call, object) }
         let stored = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
@@ -108,7 +111,8 @@ package struct WriteCall: Sendable {
     var fieldSubresource: String?
     /// The object's `managedFields`, if an apply has computed them.
     var managed: ManagedFields?
-    /// The entry does nothing unless this is the leader's term when it is appended.
+    /// The leader's term that the write depends on. If its Raft log entry is appended in another term, the write has no
+    /// effect.
     var fence: Term?
     /// The lease that the object is stored under.
     var lease = LeaseID.none
@@ -116,7 +120,8 @@ package struct WriteCall: Sendable {
     var warnings: [String] = []
     /// The client's `fieldValidation`, which is passed to webhooks.
     var fieldValidation = ""
-    /// Kept over all rounds of planning.
+    /// The state that survives when the write is planned again: the responses of admission and authorization webhooks,
+    /// the write's timestamp and its timings.
     var consultation = Consultation()
 
     var gvr: GroupVersionResource { resource.resource }
@@ -152,14 +157,16 @@ struct WritePlan: Sendable {
 }
 
 extension ResourceStore {
-    /// Plans the write on local state and proposes it, and repeats both while guards fail. `plan` reruns from admission
-    /// each time, also after a webhook has responded. `call` names a custom resource that the plan reads.
+    /// Plans the write on local state and proposes it, and repeats both while guards fail. `plan` starts again from
+    /// admission each time, also after a webhook has responded. An update or apply passes itself as `call`, so that the
+    /// stored custom resource is converted to the request's version before `plan` reads it.
     func commit(
         _ fence: Term?, _ consultation: Consultation, reading call: WriteCall? = nil,
         _ plan: @Sendable (KVView) throws(StatusError) -> WritePlan
     ) async throws(StatusError) -> WriteOutcome {
         var view = store.view()
         let began = ContinuousClock.now
+        // The time spent waiting for webhooks, which does not count against `replansWithin`.
         var asked = Duration.zero
         for _ in 0..<Self.attemptsMax {
             let decided = try await converted(try await decide(view, consultation, call, &asked, plan), view)
@@ -199,6 +206,7 @@ extension ResourceStore {
                 eventLease.forget()
                 throw StoreRefusal.status(error)
             case .held:
+                // Other writes in flight are using the same quota.
                 await quotas.wait(charge.namespace)
                 return nil
             case .refused(let error):
@@ -217,8 +225,9 @@ extension ResourceStore {
         }
     }
 
-    /// Plans a write. An error is final only if it recurs after a ReadIndex. Adds the time spent in webhooks to
-    /// `asked`.
+    /// Runs `plan` until it returns a plan or a final error. `plan` is synchronous: to call a webhook, it records the
+    /// call in `consultation` and throws. This function then makes the recorded calls, adds their duration to `asked`
+    /// and runs `plan` again. Any other error is final only after a ReadIndex has confirmed the state that caused it.
     private func decide(
         _ given: KVView, _ consultation: Consultation, _ call: WriteCall?, _ asked: inout Duration,
         _ plan: (KVView) throws(StatusError) -> WritePlan
@@ -251,6 +260,7 @@ extension ResourceStore {
 }
 
 extension WriteOutcome {
+    /// The outcome with `revision` as the object's resourceVersion.
     func stamped(_ revision: Revision) -> WriteOutcome {
         var outcome = self
         outcome.object["metadata", "resourceVersion"] = .string("\(revision)")

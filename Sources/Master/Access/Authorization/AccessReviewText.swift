@@ -5,7 +5,7 @@ import Objects
 enum AccessReviewText {
     private static let selecting: Set<String> = ["list", "watch", "deletecollection"]
 
-    /// The specification with all its texts, also empty ones: match conditions read them.
+    /// The `spec` of the review. Empty string fields are included, because match conditions read them.
     static func specification(_ request: RequestAttributes) -> JSON {
         let user = request.user
         var spec: JSON = [
@@ -52,7 +52,8 @@ enum AccessReviewText {
         return members?.serialized().count ?? 0
     }
 
-    /// nil: there is no selector, or one that no list takes either.
+    /// The requirements of a field selector. Returns nil if the selector is empty or does not parse; in that case the
+    /// list request rejects it too.
     private static func fields(_ text: String) -> JSON? {
         guard !text.isEmpty else { return nil }
         do {
@@ -94,7 +95,7 @@ enum AccessReviewText {
 }
 
 extension JSON {
-    /// Without empty texts, lists and objects, which mean the same as missing ones; nil: nothing is left.
+    /// The value without empty strings, lists and objects, which mean the same as missing ones. Nil if nothing is left.
     package var withoutEmpty: JSON? {
         switch self {
         case .string(""), .null: return nil

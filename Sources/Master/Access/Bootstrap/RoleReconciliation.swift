@@ -19,7 +19,8 @@ package enum RoleReconciliation {
         } else {
             object["rules"] = rules(present, wanted)
         }
-        // Not `? nil : object`: that nil would be a JSON null, and an empty object would be written.
+        // Keep this an `if`: `JSON` is ExpressibleByNilLiteral, so in a ternary expression `nil` would become JSON
+        // null, and the caller would write an empty object.
         if object == present { return nil }
         return object
     }

@@ -3,13 +3,14 @@
 import API
 import CEL
 
-/// The variables of admission by name.
+/// The CEL variables and result types of admission expressions.
 package enum AdmissionVariables {
-    /// The results of the expressions of mutating policies.
+    /// The result type of a mutating policy's `jsonPatch` expression.
     package static let patch = CELType.list(.object("JSONPatch"))
+    /// The result type of a mutating policy's `applyConfiguration` expression.
     package static let configuration = CELType.object("Object")
 
-    /// For the expressions of one policy or webhook. `params` exists when a policy has a `paramKind`.
+    /// The environment for the expressions of one policy or webhook. `params` exists when a policy has a `paramKind`.
     package static func environment(hasParams: Bool, hasAuthorizer: Bool = true) -> CELEnvironment {
         var environment = CELEnvironment.kubernetes.declaring("object", .dynamic).declaring("oldObject", .dynamic)
             .declaring("namespaceObject", .namespace).declaring("request", .admissionRequest)

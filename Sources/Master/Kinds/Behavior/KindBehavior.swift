@@ -15,12 +15,13 @@ package protocol KindBehavior: Sendable {
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]
-    /// Allocations and other effects that must be in the same transaction; called after validation; throws a refusal.
+    /// Adds allocations and other effects to the write's transaction. Called after validation; throws to reject the
+    /// write.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError)
     func warnings(_ write: WriteRequest) -> [String]
     /// Whether PUT creates an absent object (Lease, Role, Endpoints, Event, ...).
     var createsOnUpdate: Bool { get }
-    /// Whether an update without resourceVersion is taken.
+    /// Whether an update without a resourceVersion is accepted.
     var allowsUnconditionalUpdate: Bool { get }
     /// Whether DELETE answers with the object instead of a Status.
     var deleteReturnsObject: Bool { get }
@@ -28,9 +29,11 @@ package protocol KindBehavior: Sendable {
     var defaultPropagation: String { get }
     /// The warning for a client that deletes without naming a propagation.
     var silentPropagationWarning: String? { get }
-    /// Seconds of grace for a delete: 0 = removed at once. Pods: the client's or the spec's.
+    /// The grace period of a deletion in seconds; 0 removes the object at once. For pods it comes from the request or
+    /// the spec.
     func graceSeconds(_ object: JSON, requested: Int?) -> Int
-    /// The object as a deletion marks it, before grace and finalizers decide whether it goes at once.
+    /// Returns the object with the changes that a delete request makes to it. Called before the grace period and the
+    /// finalizers decide whether the object is removed at once.
     func prepareForDelete(_ object: JSON, now: Double) -> JSON
     /// The writes that free the object's allocations, in the transaction that removes the object.
     func release(_ object: JSON, view: KVView) -> [Op]

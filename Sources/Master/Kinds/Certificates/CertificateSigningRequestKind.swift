@@ -30,7 +30,8 @@ struct CertificateSigningRequestKind: StoredKind {
         }
     }
 
-    /// Each subresource has its own part of the status: `approval` the verdicts, `status` the rest.
+    /// Keeps the fields that this subresource may not change: `approval` writes only the conditions, `status` the whole
+    /// status.
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String) {
         guard let old = write.old else { return }
         let given = write.object
@@ -52,8 +53,8 @@ struct CertificateSigningRequestKind: StoredKind {
         }
     }
 
-    /// When the number of verdicts is unchanged, the stored ones are kept, so that a client that rounds times changes
-    /// none.
+    /// Replaces the Approved and Denied conditions in `list` with the stored ones, if their number is unchanged.
+    /// Otherwise a client that rounds timestamps would appear to modify them.
     private func keepingVerdicts(_ list: JSON, _ old: JSON) -> JSON {
         var conditions = list.elements
         for type in Self.approvals {
@@ -144,8 +145,8 @@ struct CertificateSigningRequestKind: StoredKind {
         }
     }
 
-    /// A verdict is final, and only `approval` can add one: a user who may only write the status must not approve
-    /// requests.
+    /// Checks the conditions of one type: Approved, Denied or Failed. None may be removed. Only `approval` may add or
+    /// change Approved and Denied, because a user who may only write the status must not approve requests.
     private func verdict(_ type: String, _ old: [JSON], _ new: [JSON], _ subresource: String, _ issues: inout Issues) {
         let path: FieldPath = "status.conditions"
         let before = old.filter { $0["type"]?.string == type }

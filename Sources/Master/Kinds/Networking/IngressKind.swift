@@ -44,6 +44,7 @@ struct IngressKind: StoredKind {
             let here = path["tls"][i]
             for (j, host) in entry[list: "hosts"].enumerated() {
                 let text = host.string ?? ""
+                // Given a list of problems, `invalid` reports each of them, and nothing if the list is empty.
                 issues.invalid(here["hosts"][j], host, IngressHosts.problems(text))
             }
             let secret = entry[text: "secretName"]
@@ -68,6 +69,7 @@ struct IngressKind: StoredKind {
             return issues.required(path["pathType"], "pathType must be specified")
         }
         let text = one[text: "path"]
+        // Both types match the path literally, so it must be absolute and normalized.
         let isExact = type == "Exact" || type == "Prefix"
         if isExact || type == "ImplementationSpecific" {
             if !text.hasPrefix("/") && (isExact || !text.isEmpty) {
@@ -80,7 +82,7 @@ struct IngressKind: StoredKind {
         IngressBackend.check(one["backend"] ?? [:], at: path["backend"], &issues)
     }
 
-    /// Refuses paths that different proxies could read differently.
+    /// Checks the segments of a path, and rejects those that different proxies could interpret differently.
     private static func steps(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         for sequence in ["//", "/./", "/../", "%2f", "%2F"] where text.contains(sequence) {
             issues.invalid(path, .string(text), "must not contain '\(sequence)'")
@@ -140,7 +142,7 @@ enum IngressBackend {
         }
     }
 
-    /// An object in the namespace of the one that names it.
+    /// Checks a reference to an object in the same namespace.
     static func reference(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         if let group = reference["apiGroup"]?.string {
             issues.invalid(path["apiGroup"], .string(group), Names.dnsSubdomain(group))

@@ -12,8 +12,9 @@ struct WrappedKey: Hashable, Sendable {
         /// HKDF makes an AES-GCM key for each value from it.
         case seed = 1
     }
-    /// Of the plugin's key.
+    /// The ID of the plugin's key that encrypted the data key.
     var keyID = ""
+    /// The encrypted data key (`encryptedDEKSource`).
     var source: [UInt8] = []
     var annotations: [String: [UInt8]] = [:]
     var use = Use.seed
@@ -76,7 +77,7 @@ struct EncryptedObject: Sendable {
         }
     }
 
-    /// The annotations in the order of their names.
+    /// The protobuf encoding of the whole object. Annotations are sorted by name.
     var bytes: [UInt8] {
         var writer = ProtobufWriter(capacity: data.count + key.source.count + key.keyID.utf8.count + 32)
         writer.byteArray(1, data)

@@ -3,7 +3,7 @@
 
 import API
 
-/// A constraint and the values of the devices chosen so far.
+/// The state of one constraint during the search: the attribute values of the devices chosen for it so far.
 struct DeviceGroup: Sendable {
     let constraint: DeviceConstraint
     private var values: [JSON] = []
@@ -26,11 +26,13 @@ struct DeviceGroup: Sendable {
     }
 }
 
-/// Counters of pools that are left; filled when a device first needs them.
+/// The amounts that remain of each pool's shared counters. A pool is added when one of its devices is first tried.
 struct CounterBook: Sendable {
+    /// The remaining amounts by pool, counter set and counter name.
     private var left: [PoolID: [String: [String: Quantity]]] = [:]
 
-    /// False when a counter does not suffice; nothing is taken then.
+    /// Subtracts the device's consumption from the counters. Returns false, and subtracts nothing, if a counter is too
+    /// low. `book` says which devices were already allocated before the search.
     mutating func take(_ device: SchedulingDevice, of pool: DevicePool, _ book: DeviceBook) -> Bool {
         let known = left[pool.id] ?? Self.free(pool, book)
         left[pool.id] = known

@@ -20,8 +20,8 @@ package struct HTTPAnswer: Sendable {
     package var status: Int
     package var headers: [(String, String)]
     package var body: ByteBuffer
-    /// The request was refused and certainly not carried out. On a connection that the server has asked to end, the
-    /// client is made to repeat it on another one: by REFUSED_STREAM, or by `retry-after` in HTTP/1.1.
+    /// Whether the request was refused and certainly not executed. If the server is closing the connection, it then
+    /// asks the client to retry on a new connection: with REFUSED_STREAM in HTTP/2, with `retry-after` in HTTP/1.1.
     package var isUnexecuted = false
 
     package init(status: Int, headers: [(String, String)], body: ByteBuffer) {
@@ -34,9 +34,9 @@ package struct HTTPAnswer: Sendable {
 /// Settings of an `HTTPServer`.
 package struct HTTPServerConfiguration: Sendable {
     package var host: String
-    /// 0 takes a free one; `start` returns it.
+    /// The port to listen on. With 0 the kernel chooses a free port, which `start` returns.
     package var port: Int
-    /// nil serves plain HTTP/1.1.
+    /// The TLS settings; nil serves plain HTTP/1.1.
     package var tls: ServerTLS?
     package var requestBytesMax = 3 << 20
     package var headerBytesMax = 1 << 20

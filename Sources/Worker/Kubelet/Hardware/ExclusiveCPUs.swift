@@ -16,8 +16,9 @@ package final class ExclusiveCPUs: Sendable {
     private let nodeName: String
     private let logger: Logger
     private let ledger: Mutex<CPULedger>
-    /// The grants that are on disk, and by which all containers have their CPUs.
+    /// The assignments that were last saved to disk and applied to the running containers.
     private let settled: Mutex<[String: CPULedger.Grants]>
+    /// An asynchronous lock that lets one change run at a time. Its only key is `path`.
     private let turns = Turns()
 
     package init(
@@ -31,8 +32,8 @@ package final class ExclusiveCPUs: Sendable {
         settled = Mutex(ledger.grants)
     }
 
-    /// Takes over what a previous kubelet process gave. It may have ended before it moved all containers: the next
-    /// pod's turn does that again.
+    /// Loads the assignments that the previous kubelet process saved. That process may have exited before it updated
+    /// all containers, so the next call of `give` updates them again.
     package func restore() throws {
         guard Files.exists(path) else { return }
         let state = try JSON.parse(try Files.read(path, limit: Self.bytesMax))
@@ -49,8 +50,9 @@ package final class ExclusiveCPUs: Sendable {
 
     package var current: CPULedger { ledger.withLock { $0 } }
 
-    /// Gives a new pod its CPUs before it starts, and takes them from all others. `CPUShortage` refuses the pod; after
-    /// another error, as when the runtime does not answer, the next call continues.
+    /// Assigns exclusive CPUs to a pod before it starts, and moves all other containers off them. Throws `CPUShortage`
+    /// if the pod must be rejected. After any other error, such as an unresponsive runtime, the assignment stays, and
+    /// the next call saves and applies it.
     package func give(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
         try await turns.pass(path) { [self] in
             try ledger.withLock { ledger throws(CPUShortage) in try ledger.give(spec, near: nodes) }
