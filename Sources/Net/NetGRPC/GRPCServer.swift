@@ -28,7 +28,8 @@ package struct GRPCServerConfiguration: Sendable {
     package var messageBytesMax = 16 << 20
     package var windowBytes = 1 << 20
     package var streamsMax = 10_000
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     package var connectionsMax = 10_000
     /// Bytes of answers on one connection that wait for its client; above, new calls and large answers are refused.
     package var waitingBytesMax = 256 << 20

@@ -1,6 +1,6 @@
-// Protobuf bytes in one buffer that grows. A nested message is written in place: `open` leaves one byte for its length,
-// and `close` moves the content when the length needs more. It must never write beyond its capacity: every write
-// reserves its room first.
+// A growing buffer of protobuf bytes. A nested message is written in place: `open` leaves one byte for its length, and
+// `close` moves the content if the length needs more. It must never write beyond its capacity: every write reserves its
+// space first.
 
 struct WireBuffer: ~Copyable {
     private(set) var base: UnsafeMutablePointer<UInt8>
@@ -15,7 +15,7 @@ struct WireBuffer: ~Copyable {
 
     deinit { base.deallocate() }
 
-    /// Valid until the next write.
+    /// The bytes written so far. The pointer is valid until the next write.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
 
     mutating func removeAll() { count = 0 }
@@ -60,7 +60,7 @@ struct WireBuffer: ~Copyable {
         append(base + range.lowerBound, count: range.count)
     }
 
-    /// Removes bytes; those behind them move up.
+    /// Removes a range of bytes and closes the gap.
     mutating func remove(_ range: Range<Int>) {
         (base + range.lowerBound).update(from: base + range.upperBound, count: count - range.upperBound)
         count -= range.count

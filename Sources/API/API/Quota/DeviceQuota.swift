@@ -1,9 +1,10 @@
-// How many devices of each class a ResourceClaim may take: a quota limits them before the scheduler chooses any. Pure.
+// Counts the devices of each class that a ResourceClaim can be allocated, so that quotas apply before the scheduler
+// chooses any. Pure.
 
-/// Names such as `gpu.deviceclass.resource.k8s.io/devices`, with the class in front.
+/// Quota usage under names such as `gpu.deviceclass.resource.k8s.io/devices`, which begin with the device class.
 enum DeviceQuota {
     private static let suffix = ".deviceclass.resource.k8s.io/devices"
-    /// The most devices that one allocation can have: a request for all devices counts as many.
+    /// The maximum number of devices in one allocation. A request for all devices is charged this number.
     private static let allocatedMax: Int64 = 32
 
     static func counts(_ resource: GroupVersionResource) -> Bool {
@@ -20,7 +21,7 @@ enum DeviceQuota {
         return usage
     }
 
-    /// The scheduler takes one of several alternatives: of each class the largest number counts.
+    /// The largest count of each class among the request's alternatives, of which the scheduler picks one.
     private static func largest(_ request: JSON) -> [String: Quantity] {
         var found: [String: Quantity] = [:]
         for one in request["firstAvailable"]?.elements ?? request["exactly"].map({ [$0] }) ?? [] {
@@ -30,7 +31,7 @@ enum DeviceQuota {
         return found
     }
 
-    /// nil: a mode that this version does not know.
+    /// The number of devices that a request is charged; nil for an unknown allocation mode.
     private static func count(_ request: JSON) -> Int64? {
         switch request["allocationMode"]?.string ?? "ExactCount" {
         case "ExactCount": request["count"]?.int ?? 1

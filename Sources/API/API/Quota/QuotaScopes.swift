@@ -1,4 +1,4 @@
-// Which objects a quota counts: all of its namespace, or those that its scopes select.
+// Decides which objects a quota counts: all in its namespace, or those that its scopes select.
 
 /// The scopes of a quota, ready to be matched.
 package struct QuotaScopes: Sendable {
@@ -8,7 +8,7 @@ package struct QuotaScopes: Sendable {
     }
     private var requirements: [Requirement]
 
-    /// From a quota's spec.
+    /// Reads the scopes from a quota's spec.
     package init(_ spec: JSON?) {
         requirements = (spec?["scopes"]?.elements ?? []).compactMap(\.string).map {
             Requirement(scope: $0, match: MatchExpression(key: "", operation: .exists, values: []))

@@ -1,14 +1,14 @@
-// How much an object takes of the resources that quotas name. The API server adds it up when objects are created, the
-// quota controller when it counts again: both must agree. Pure.
+// Computes an object's usage of the resources that quotas limit. The API server adds it when an object is created, and
+// the quota controller when it recounts, so both must agree. Pure.
 
-/// The usage of one object, by the names of quotas: `pods`, `requests.cpu`, `count/secrets`.
+/// The usage of one object, by quota resource name: `pods`, `requests.cpu`, `count/secrets`.
 package enum QuotaUsage {
-    /// Kinds that quotas know by their plain name too.
+    /// Resources that quotas can also name without the prefix `count/`.
     private static let plain: Set<String> = ["configmaps", "secrets", "replicationcontrollers", "resourcequotas"]
 
     package static func countName(_ resource: GroupVersionResource) -> String { "count/\(resource.groupResource)" }
 
-    /// `now` in seconds since 1970: a pod that should be gone by then is not charged.
+    /// The usage of an object. `now` is in seconds since 1970, for `isCharged`.
     package static func of(_ object: JSON, _ resource: GroupVersionResource, now: Double) -> [String: Quantity] {
         var usage = [countName(resource): Quantity(1)]
         if DeviceQuota.counts(resource) { usage.merge(DeviceQuota.usage(object["spec"] ?? [:])) { $1 } }
@@ -22,7 +22,8 @@ package enum QuotaUsage {
         return usage
     }
 
-    /// A pod that has ended, or whose grace period is over, counts only as an object.
+    /// Whether the pod's resources count. A pod that has ended, or whose grace period is over, counts only as an
+    /// object.
     private static func isCharged(_ pod: JSON, now: Double) -> Bool {
         if ["Failed", "Succeeded"].contains(pod["status", "phase"]?.string ?? "") { return false }
         guard let text = pod["metadata", "deletionTimestamp"]?.string, let deletion = Timestamp.parse(text),
@@ -77,7 +78,7 @@ package enum QuotaUsage {
         return usage
     }
 
-    /// Whether objects of a resource can use what a quota names.
+    /// Whether objects of `resource` can consume the quota resource `name`.
     package static func canUse(_ name: String, _ resource: GroupVersionResource) -> Bool {
         if name == countName(resource) { return true }
         if DeviceQuota.counts(resource) { return DeviceQuota.canUse(name) }

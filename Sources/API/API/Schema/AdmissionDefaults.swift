@@ -1,4 +1,4 @@
-// Defaults of webhook configurations, admission policies and their bindings. Never changes a value that is there.
+// Defaults of webhook configurations, admission policies and their bindings. Never changes a value that is set.
 
 enum AdmissionDefaults {
     static func apply(to object: inout JSON, _ kind: String) {
@@ -37,7 +37,7 @@ enum AdmissionDefaults {
         for selector in ["namespaceSelector", "objectSelector"] { match.fill(selector, [:]) }
     }
 
-    /// Members that upstream prints although nobody set them.
+    /// Adds the empty fields that upstream serializes even when they are unset.
     static func fillZeros(_ object: inout JSON, _ kind: String) {
         guard !kind.hasSuffix("WebhookConfiguration") else { return }
         object.zero("spec", [:])

@@ -1,4 +1,4 @@
-// Defaults of HorizontalPodAutoscalers. Never changes a value that is there.
+// Defaults of HorizontalPodAutoscalers. Never changes a value that is set.
 
 enum AutoscalerDefaults {
     private static func policy(_ type: String, _ value: Int64) -> JSON {

@@ -1,8 +1,9 @@
-// Objects of custom kinds in their stored form: as clients send them, and as they were stored under an earlier
-// definition.
+// Converts custom resources into their stored form, both those that clients send and those that were stored under an
+// earlier CRD.
 
 extension SchemaTable {
-    /// Brings a client's tree into the stored form: the metadata by its type, the rest by the definition's schema.
+    /// Converts a client's object into the stored form. The metadata is checked as ObjectMeta, the rest against the
+    /// CRD's schema.
     package func check(
         _ tree: JSON, as custom: CustomKind, fillsDefaults: Bool = true
     ) throws(DecodeError) -> CheckedObject {
@@ -20,7 +21,7 @@ extension SchemaTable {
 }
 
 extension CustomKind {
-    /// Brings an older object into the form of the current definition.
+    /// Prunes and defaults an older object according to the current CRD.
     package func converted(_ object: JSON) -> JSON {
         var normalizer = ObjectNormalizer(nil)
         return normalizer.normalize(object, schema)

@@ -1,6 +1,6 @@
-// The defaults that upstream sets on every write: constants and those that depend on other fields. Runs after decoding
-// and again after admission; it never changes a value that is there. Allocated values (cluster IPs, node ports) are not
-// here but in the API server.
+// The defaults that upstream sets on every write, both constants and those that depend on other fields. Runs after
+// decoding and again after admission, and never changes a value that is set. The API server itself allocates values
+// such as cluster IPs and node ports.
 
 extension SchemaTable {
     /// Sets what upstream's defaulting sets for this kind.
@@ -216,7 +216,7 @@ extension Defaults {
         spec.with("updateStrategy") { strategy in
             let isSilent = strategy["type"] == nil
             strategy.fill("type", "RollingUpdate")
-            // A strategy that is named without details gets none.
+            // If the client set the type without `rollingUpdate`, that field stays absent.
             guard strategy["type"] == "RollingUpdate", isSilent || strategy["rollingUpdate"] != nil else { return }
             strategy.with("rollingUpdate") { $0.fill("partition", 0) }
         }
@@ -287,7 +287,7 @@ extension Defaults {
 
     private static func pod(_ spec: inout JSON) {
         PodDefaults.spec(&spec)
-        // Only old objects have a negative one; a template keeps it, and its pods end as if it were one second.
+        // A negative grace period occurs only in old objects. It becomes one second in pods, and stays in templates.
         if let seconds = spec["terminationGracePeriodSeconds"]?.int, seconds < 0 {
             spec["terminationGracePeriodSeconds"] = 1
         }
@@ -303,10 +303,10 @@ extension Defaults {
     }
 }
 
-/// Changing members that are there, or making them.
+/// Helpers that change a member or create it.
 extension JSON {
-    /// Sets a member that is absent or, unless `evenEmpty`, an empty string: where upstream's field is a pointer, an
-    /// empty string is the client's and validation refuses it.
+    /// Sets a member that is absent, null or an empty string. With `evenEmpty`, an empty string stays: upstream's field
+    /// is then a pointer, so the client sent that string, and validation rejects it.
     mutating func fill(_ key: String, _ value: JSON, evenEmpty: Bool = false) {
         let existing = self[key]
         if existing == nil || existing == .null || (!evenEmpty && existing == "") { self[key] = value }
@@ -318,7 +318,7 @@ extension JSON {
         modify(key, body)
     }
 
-    /// Changes a member, which is made an object when it is absent.
+    /// Changes a member, after creating it as an empty object if it is absent.
     mutating func with(_ key: String, _ body: (inout JSON) -> Void) {
         if self[key] == nil || self[key] == .null { self[key] = .object([:]) }
         modify(key, body)

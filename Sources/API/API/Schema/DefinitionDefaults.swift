@@ -1,4 +1,4 @@
-// Defaults of CustomResourceDefinitions: names that follow from the kind, no conversion.
+// Defaults of CustomResourceDefinitions: the names derived from the kind, and the conversion strategy `None`.
 
 extension Defaults {
     static func definition(_ object: inout JSON) {

@@ -3,10 +3,10 @@
 // written. The cost is linear in the object and the defaults.
 
 package struct ObjectNormalizer {
-    /// Contains the type of embedded metadata; nil: the metadata was checked when the object was written.
+    /// The table with the ObjectMeta type, for embedded resources. Nil if their metadata was already checked on write.
     private let table: SchemaTable?
     private let fillsDefaults: Bool
-    /// The places of removed fields, in the notation of strict validation.
+    /// The paths of the removed fields, in the notation of strict validation.
     package private(set) var unknown: [String] = []
     private var place: [String] = []
     private static let unknownMax = 100
@@ -18,7 +18,7 @@ package struct ObjectNormalizer {
 
     private func filling(_ schema: StructuralSchema?) -> JSON? { fillsDefaults ? schema?.defaultValue : nil }
 
-    /// `root` is the schema of a whole resource, whose metadata stays unchanged.
+    /// Prunes and defaults a whole resource according to `root`. Its metadata stays unchanged.
     package mutating func normalize(_ object: JSON, _ root: StructuralSchema) -> JSON {
         guard case .object(let members) = object else { return object }
         let result = self.object(members, root, isResource: true)
@@ -35,7 +35,7 @@ package struct ObjectNormalizer {
     }
 
     private mutating func array(_ values: [JSON], _ schema: StructuralSchema?) -> [JSON] {
-        // Inside an open part, values without a schema stay.
+        // Under `x-kubernetes-preserve-unknown-fields`, values without a schema stay.
         if schema?.isOpen == true && schema?.items == nil { return values }
         let items = schema?.items
         var result: [JSON] = []
@@ -75,7 +75,7 @@ package struct ObjectNormalizer {
 
     private var isRoot: Bool { place.isEmpty }
 
-    /// nil: the member is removed.
+    /// Normalizes one member; nil if it must be removed.
     private mutating func member(_ member: JSONObject.Member, _ schema: StructuralSchema?) -> JSONObject.Member? {
         let known: StructuralSchema?
         if let schema, let property = schema.properties[member.key] {
@@ -117,7 +117,7 @@ package struct ObjectNormalizer {
             unknown += checked.unknownPaths.map { prefix + $0 }
             return .init(key: member.key, value: checked.object)
         } catch {
-            // Validation reports the fault.
+            // Validation reports the error.
             return member
         }
     }

@@ -1,5 +1,5 @@
-// Defaults and always-printed members of the kinds of storage, networks, limits, flow control and devices. Never
-// changes a value that is there.
+// Defaults and always-serialized fields of the kinds for storage, networking, limits, flow control and devices. Never
+// changes a value that is set.
 
 enum PlatformDefaults {
     static func apply(to object: inout JSON, _ kind: GroupVersionKind) {
@@ -52,7 +52,7 @@ enum PlatformDefaults {
         }
     }
 
-    /// Where upstream's field is a plain number, zero is the same as absent.
+    /// Sets a number that is absent or zero. Upstream's field is not a pointer, so it cannot tell the two apart.
     private static func fillNumber(_ object: inout JSON, _ member: String, _ value: Int64) {
         if (object[member]?.int ?? 0) == 0 { object[member] = .int(value) }
     }
@@ -72,7 +72,7 @@ enum PlatformDefaults {
     }
 }
 
-// Members that upstream prints although nobody set them.
+// Empty fields that upstream serializes even when they are unset.
 extension PlatformDefaults {
     private static let withSpec: Set<String> = [
         "PersistentVolume", "PersistentVolumeClaim", "ResourceQuota", "LimitRange", "CSINode", "Ingress",

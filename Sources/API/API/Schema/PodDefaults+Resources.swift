@@ -1,7 +1,8 @@
 // Defaults of a pod's own resources (`spec.resources`), which follow from those of its containers. Pure.
 
 extension PodDefaults {
-    /// Huge pages that containers may use and the pod does not name; then requests that the pod left out.
+    /// Defaults the pod-level resources: first the huge page limits that only containers set, then the missing
+    /// requests.
     static func ownResources(_ spec: inout JSON) {
         guard let resources = spec["resources"], case .object = resources else { return }
         let isAsked = !isEmpty(resources["limits"]) || !isEmpty(resources["requests"])

@@ -1,4 +1,4 @@
-// Defaults of a pod's spec, in pods and in the templates of workloads alike. Never changes a value that is there.
+// Defaults of a pod spec, both in pods and in the templates of workloads. Never changes a value that is set.
 
 enum PodDefaults {
     static func spec(_ spec: inout JSON) {
@@ -14,7 +14,8 @@ enum PodDefaults {
         spec.each("volumes") { volume(&$0) }
     }
 
-    /// The one address of older clients is the first of the list; where they differ, the older wins.
+    /// Makes `podIP` and the first entry of `podIPs` agree. If they differ, `podIP` wins, because older clients set
+    /// only that.
     static func addresses(_ status: inout JSON) {
         let first = status["podIPs"]?[0]?["ip"]?.string
         if let address = status["podIP"]?.string, !address.isEmpty {
@@ -24,7 +25,7 @@ enum PodDefaults {
         }
     }
 
-    /// The old name and the new one are the same field.
+    /// Keeps `serviceAccountName` and its deprecated alias `serviceAccount` equal.
     private static func mirrorServiceAccount(_ spec: inout JSON) {
         let name = [spec["serviceAccountName"], spec["serviceAccount"]].compactMap(\.?.string).first { !$0.isEmpty }
         guard let name else { return }
@@ -45,7 +46,8 @@ enum PodDefaults {
         }
     }
 
-    /// `Always` when the image's tag is `latest`, also where it is so by default; a text that is no reference has none.
+    /// The default pull policy: `Always` if the image's tag is `latest`, explicitly or by default, and otherwise
+    /// `IfNotPresent`.
     private static func pullPolicy(of image: String) -> JSON {
         ImageReference(image)?.effectiveTag == "latest" ? "Always" : "IfNotPresent"
     }
@@ -71,7 +73,7 @@ enum PodDefaults {
         action.fill("scheme", "HTTP")
     }
 
-    /// Requests that are absent equal the limits.
+    /// Defaults each missing request to the limit.
     static func requests(_ container: inout JSON) {
         guard let limits = container["resources", "limits"]?.object, !limits.isEmpty else { return }
         container.inside("resources") { resources in
@@ -94,7 +96,7 @@ extension PodDefaults {
         ["init-containers", "init-container-statuses"].map { "pod.\(stage).kubernetes.io/\($0)" }
     }
 
-    /// Annotations that said what `initContainers` says today; old kubelets would prefer them to the field.
+    /// Removes the annotations that preceded `initContainers`. Old kubelets would prefer them to the field.
     static func dropObsolete(_ object: inout JSON) {
         guard let annotations = object["metadata", "annotations"], obsolete.contains(where: { annotations[$0] != nil })
         else { return }
@@ -124,7 +126,7 @@ extension PodDefaults {
         }
     }
 
-    /// Sources that a PersistentVolume can have too.
+    /// Defaults the volume sources that pods and PersistentVolumes have in common.
     static func sources(_ volume: inout JSON) {
         volume.inside("hostPath") { $0.fill("type", "", evenEmpty: true) }
         volume.inside("iscsi") { $0.fill("iscsiInterface", "default") }

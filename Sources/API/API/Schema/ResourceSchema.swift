@@ -1,5 +1,5 @@
-// One resource of the API as the schema table has it: names, scope, verbs, subresources, columns, selectable fields.
-// Discovery, routing, Table and selectors read it. The behaviour of kinds is not here but in the API server's `Kinds`.
+// One API resource as the schema table describes it: names, scope, verbs, subresources, columns and selectable fields.
+// Discovery, routing, Table output and selectors read it. The behaviour of each kind is in the module `Kinds`.
 
 /// A resource and its kind.
 package struct ResourceSchema: Sendable, Hashable {
@@ -8,7 +8,7 @@ package struct ResourceSchema: Sendable, Hashable {
     package var singular: String
     package var shortNames: [String]
     package var isNamespaced: Bool
-    /// Sorted: `create delete deletecollection get list patch update watch`.
+    /// The supported verbs, sorted: `create delete deletecollection get list patch update watch`.
     package var verbs: [String]
     package var categories: [String]
     /// Whether this version of Tern serves it.
@@ -19,7 +19,7 @@ package struct ResourceSchema: Sendable, Hashable {
     package var columns: [ColumnSchema]
     /// Field labels beyond `metadata.name` (and `metadata.namespace` for namespaced kinds).
     package var selectableFields: [String]
-    /// Of a kind that a CustomResourceDefinition defines.
+    /// The details of a custom resource; nil for built-in kinds.
     package var custom: CustomKind?
 
     package init(

@@ -1,8 +1,7 @@
-// The committed table of all kinds (Sources/API/CSchema/*.tern), embedded into the binary. Shape is data:
-// decoding, defaults, patches, protobuf, Table, discovery, OpenAPI come from here. Resources are read at start,
-// definitions when they are first asked for. It must never change while it is in use: a table is immutable but for its
-// cache of parsed definitions. Kinds that are defined at run time come with a new table (`adding`), which shares the
-// definitions of the old one.
+// The table of all kinds (Sources/API/CSchema/*.tern), embedded in the binary. It drives decoding, defaults, patches,
+// protobuf, Table output, discovery and OpenAPI. Resources are parsed at start, type definitions on first use. A table
+// is immutable except for its cache of parsed definitions. Kinds that are defined at run time go into a new table
+// (`adding`), which shares the definitions of the old one.
 import CSchema
 import Synchronization
 
@@ -30,7 +29,7 @@ package final class SchemaTable: Sendable {
         byKind = Dictionary(resources.enumerated().map { ($1.kind, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// This table and more resources behind its own.
+    /// A new table with `more` appended to the resources of this one.
     package func adding(_ more: [ResourceSchema]) -> SchemaTable { SchemaTable(resources + more, shapes) }
 
     package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name].map { resources[$0] } }
@@ -41,7 +40,7 @@ package final class SchemaTable: Sendable {
     /// The definition with a full name (`io.k8s.api.core.v1.Pod`).
     package func type(named name: String) -> TypeSchema? { shapes.ids[name].map(type) }
 
-    /// The definition of a kind; also of kinds that are no resources (DeleteOptions, Scale, Eviction, lists).
+    /// The definition of a kind, including kinds that are not resources (DeleteOptions, Scale, Eviction, lists).
     package func type(of kind: GroupVersionKind) -> TypeSchema? {
         if let id = shapes.ofKind[kind] { return type(id) }
         let isOptions = ["DeleteOptions", "WatchEvent", "Status"].contains(kind.kind)

@@ -1,7 +1,7 @@
-// Reads the text format of the schema table. One line is one row, fields are separated by tabs; the first field names
-// the row: `R` resource, `S` subresource and `C` column of the R above, `T` definition, `F` field of the T above. An
-// attribute of an `F` row begins with its letter (`FieldRow`). The text is ours and a test checks it: an unreadable row
-// is a broken build and traps.
+// Parses the text format of the schema table. Each line is a row of tab-separated fields. The first field is the row's
+// type: `R` for a resource, `S` and `C` for a subresource and a column of the preceding `R`, `T` for a type definition,
+// `F` for a field of the preceding `T`. Each attribute of an `F` row begins with its letter (`FieldRow`). The table is
+// part of the build and a test checks it, so a malformed row traps.
 import CSchema
 
 /// The embedded bytes.
@@ -46,7 +46,7 @@ struct SchemaText: Sendable {
         return (prefixes.first { short.hasPrefix($0.0) }?.1 ?? "io.k8s.api.") + short
     }
 
-    /// `policy/v1/Eviction` or `v1/Pod`.
+    /// Parses a kind such as `policy/v1/Eviction` or `v1/Pod`.
     static func kind(_ text: String) -> GroupVersionKind {
         let parts = text.split(separator: "/").map(String.init)
         return parts.count == 3
@@ -54,7 +54,7 @@ struct SchemaText: Sendable {
     }
 }
 
-/// One pass over the table: resources whole, definitions by name and place only.
+/// One pass over the table. It parses the resources, and records only the name and position of each definition.
 struct SchemaScan {
     private(set) var resources: [ResourceSchema] = []
     private(set) var definitionNames: [String] = []
@@ -122,9 +122,9 @@ struct SchemaScan {
     }
 }
 
-/// One `F` row: name, type, field numbers, then attributes: `r` required, `L` list rule, `A` atomic map, `M` merge key
-/// of patches, `K` retained keys, `D` default, `E` values of an enumeration, `z` a zero is the same as absent, `e` an
-/// empty string says something, `g` the name of its Go type.
+/// One `F` row: name, type, field numbers, then attributes: `r` required, `L` list type, `A` atomic map, `M` merge key
+/// of patches, `K` retained keys, `D` default, `E` values of an enumeration, `z` zero equals absent, `e` an empty
+/// string is significant, `g` the name of its Go type.
 struct FieldRow {
     let field: FieldSchema
 

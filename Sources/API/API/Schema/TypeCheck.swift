@@ -1,8 +1,8 @@
-// Decoding of a client's tree by its definition: wrong types are refused with the words of Go's decoder (clients show
-// them), unknown fields are reported and dropped, values are brought into the form in which upstream would answer them.
-// It must never drop a member that the definition knows and that says something.
+// Checks a client's object against its type definition. Wrong types are rejected with the messages of Go's decoder,
+// because clients show them. Unknown fields are reported and dropped, and values are normalized as upstream would
+// return them. It must never drop a known field that has a significant value.
 
-/// A tree that does not fit its definition: the text after `X in version "v1" cannot be handled as a X: `.
+/// An object that does not match its definition. The message follows `X in version "v1" cannot be handled as a X: `.
 package struct DecodeError: Error, Sendable, Hashable, CustomStringConvertible {
     package var message: String
     package var description: String { message }
@@ -10,9 +10,10 @@ package struct DecodeError: Error, Sendable, Hashable, CustomStringConvertible {
     package init(message: String) { self.message = message }
 }
 
-/// A tree as its definition wants it.
+/// An object that was checked and normalized according to its definition.
 package struct CheckedObject: Sendable {
-    /// Without unknown fields, nulls and meaningless empties; quantities and times in canonical form.
+    /// The object without unknown fields, nulls and insignificant empty values. Quantities and times are in canonical
+    /// form.
     package var object: JSON
     /// The paths of unknown fields, such as `spec.x`, in the order found.
     package var unknownPaths: [String]
@@ -22,7 +23,8 @@ package struct CheckedObject: Sendable {
 }
 
 extension SchemaTable {
-    /// Types, unknown fields, normal form. `kind` decides the definition; a kind without one is taken as it is.
+    /// Checks types, drops unknown fields and normalizes values. An object whose kind has no definition is returned
+    /// unchanged.
     package func check(_ tree: JSON, as kind: GroupVersionKind) throws(DecodeError) -> CheckedObject {
         guard let schema = type(of: kind) else { return CheckedObject(object: tree, unknownPaths: []) }
         return try check(tree, as: schema)
@@ -42,7 +44,7 @@ extension SchemaTable {
 struct TypeCheck {
     let table: SchemaTable
     private(set) var unknownPaths: [String] = []
-    /// The way from the top to the value at hand.
+    /// The path from the root to the current value.
     private var place: [Step] = []
     private static let unknownFieldsMax = 100
 
@@ -83,7 +85,7 @@ struct TypeCheck {
         unknownPaths.append(path)
     }
 
-    /// Go omits these when it writes the object again.
+    /// Whether Go would omit this value when it serializes the object again (`omitempty`).
     private static func isMeaningless(_ value: JSON, _ field: FieldSchema) -> Bool {
         if field.isRequired || field.keepsEmpty || field.type == .raw { return false }
         if case .either = field.type { return false }
@@ -210,7 +212,7 @@ struct TypeCheck {
     }
 }
 
-// Values with a form of their own.
+// Values that have a canonical form.
 extension TypeCheck {
     private func quantity(_ json: JSON) throws(DecodeError) -> JSON {
         let text: String

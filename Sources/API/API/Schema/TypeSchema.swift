@@ -1,5 +1,5 @@
-// The shape of one definition (`PodSpec`, `ObjectMeta`, ...) as the schema table tells it. Immutable values: decoding,
-// defaulting, patches, protobuf, OpenAPI all read them. They hold no behaviour of a kind.
+// The structure of one type definition (`PodSpec`, `ObjectMeta`, ...) from the schema table. Decoding, defaulting,
+// patches, protobuf and OpenAPI all read these immutable values. They contain no kind-specific behaviour.
 
 /// The index of a definition in its `SchemaTable`.
 package struct TypeID: Sendable, Hashable {
@@ -10,7 +10,7 @@ package struct TypeID: Sendable, Hashable {
 /// The type of a field or of an element.
 package indirect enum FieldType: Sendable, Hashable {
     case string, int32, int64, bool, double
-    /// `500m`, `1Gi`; a number is accepted too.
+    /// A quantity such as `500m` or `1Gi`; a number is accepted too.
     case quantity
     case intOrString
     /// RFC 3339 with seconds.
@@ -22,11 +22,11 @@ package indirect enum FieldType: Sendable, Hashable {
     /// Any JSON value, kept as it is (RawExtension, FieldsV1, JSON).
     case raw
     case reference(TypeID)
-    /// A value of the definition, or the alternative.
+    /// Either a value of the definition, or a value of the alternative type.
     case either(TypeID, or: TypeAlternative)
-    /// By the schema of a definition; `isResource`: with the metadata of a resource.
+    /// A value that a CRD's schema describes. With `isResource` it also has the metadata of a resource.
     case structural(StructuralSchema, isResource: Bool)
-    /// Anything, whose members are told apart all the same.
+    /// Any JSON value. Unlike with `raw`, the members of an object are treated as separate fields.
     case open
     case list(FieldType)
     case map(FieldType)
@@ -46,8 +46,8 @@ package struct FieldSchema: Sendable {
     package let name: String
     package let type: FieldType
     package let isRequired: Bool
-    /// The field number; a chain of numbers where upstream's Go type embeds (`Volume.emptyDir` is 2.2). Empty: not in
-    /// protobuf.
+    /// The protobuf field number, or a chain of numbers where upstream's Go type embeds another (`Volume.emptyDir` is
+    /// 2.2). Empty if the field has no protobuf form.
     package let protoPath: [UInt32]
     /// A constant default, as OpenAPI states it.
     package let defaultValue: JSON?
@@ -55,16 +55,16 @@ package struct FieldSchema: Sendable {
     package let listType: ListType?
     /// A map that is replaced whole by server-side apply.
     package let isAtomicMap: Bool
-    /// Strategic merge: lists merge instead of being replaced.
+    /// Whether a strategic merge patch merges this list instead of replacing it.
     package let mergesPatch: Bool
     package let retainsKeys: Bool
-    /// Strategic merge: lists of objects merge by this key.
+    /// The key by which a strategic merge patch merges this list of objects.
     package let mergeKey: String?
-    /// A zero number or false is the same as absent: it is dropped.
+    /// Whether 0 or false means the same as absent, and is dropped.
     package let dropsZero: Bool
-    /// An empty string or list means something: it is kept.
+    /// Whether an empty string or list is significant, and is kept.
     package let keepsEmpty: Bool
-    /// The name of the element's Go type in error messages, where it is no plain one (`v1.Protocol`).
+    /// The name of the element's Go type for error messages, if it is not a built-in type: `v1.Protocol`.
     package let goType: String?
 }
 
@@ -76,10 +76,10 @@ package final class TypeSchema: Sendable {
     package let fields: [FieldSchema]
     /// The name in Go's messages: `PodSpec`.
     package let goName: String
-    /// `v1.PodSpec`.
+    /// The Go type with its package: `v1.PodSpec`.
     package let goType: String
     private let indexes: [String: Int]
-    /// Field numbers to fields.
+    /// The fields by protobuf field number.
     package let wire: WireNode
     /// For each field, its place in a written message; nil for a field without a number.
     let wireRanks: [Int?]

@@ -1,19 +1,20 @@
-// The fields of protobuf messages as flat tables in memory that never moves: a reader of JSON text finds a field by the
-// bytes of its name, without a String, a lock or a reference count. A definition is compiled when it is first asked
-// for, with all definitions that it refers to. A table must never change after `WireLayouts.layout` has returned it.
+// The fields of protobuf messages as flat tables at fixed addresses. The JSON reader finds a field by the bytes of its
+// name, without a String, a lock or a reference count. A definition is compiled on first use, with all definitions that
+// it refers to. A table must never change after `WireLayouts.layout` has returned it.
 import Glibc
 import Synchronization
 
 /// The fields of one message, in the order in which they are written. Valid as long as its `SchemaTable`.
 struct WireLayout {
-    /// A set of fields is a 64-bit mask. A message with more fields has no table: `isComplete` is false.
+    /// Sets of fields are 64-bit masks. A message with more fields has no table, and `isComplete` is false.
     static let fieldsMax = 64
     fileprivate static let bucketCount = 256
 
     fileprivate(set) var fields: UnsafeMutableBufferPointer<WireField> = .init(start: nil, count: 0)
     /// Whether the table describes all fields that have a number.
     fileprivate(set) var isComplete = false
-    /// Open addressing by the hash of a name: the index of a field plus one, or 0.
+    /// A hash table of field names with open addressing. Each bucket holds a field's index plus one, or 0 if it is
+    /// empty.
     fileprivate let buckets: UnsafeMutablePointer<UInt8>
 
     /// The index of the field with a name.
@@ -48,13 +49,13 @@ struct WireField {
 
     /// An embedded message whose fields JSON shows inline.
     struct Group {
-        /// 0: the field is in no group at this level.
+        /// The field number of the embedded message; 0 if the field is in no group at this level.
         var number: UInt32 = 0
         /// The mask of all fields in the group.
         var fields: UInt64 = 0
     }
 
-    /// Groups nest at most this deep; a message with deeper ones has no table.
+    /// The maximum nesting of groups; a message with deeper ones has no table.
     static let groupLevelsMax = 2
 
     let name: UnsafeMutablePointer<UInt8>
@@ -62,7 +63,7 @@ struct WireField {
     let number: UInt32
     let shape: Shape
     let value: Value
-    /// Of values that are messages.
+    /// The layout of the field's value, if that is a message.
     let layout: UnsafePointer<WireLayout>?
     fileprivate(set) var outer = Group()
     fileprivate(set) var inner = Group()

@@ -1,9 +1,9 @@
-// Members that upstream writes although nobody set them: its types print a zero where the field is no optional one
-// (`lastProbeTime: null`, `state: {}`). Typed clients read them, send them back and compare, so the same object must
-// have them here. Never changes a value that is there.
+// Adds the fields that upstream serializes even when they are unset, because they are not optional in its Go types
+// (`lastProbeTime: null`, `state: {}`). Typed clients send them back and compare objects, so Tern's objects must have
+// them too. Never changes a value that is set.
 
 enum ZeroFields {
-    /// Adds what upstream always prints for this kind.
+    /// Adds the fields that upstream always serializes for this kind.
     static func fill(_ object: inout JSON, _ kind: GroupVersionKind) {
         switch (kind.group, kind.kind) {
         case ("", "Pod"): pod(&object)

@@ -1,5 +1,5 @@
-// Field selectors: `metadata.name=a,status.phase!=Running`. Each kind supports only the labels that its row of the
-// schema table names; anything else is refused with upstream's words. Pure values.
+// Field selectors: `metadata.name=a,status.phase!=Running`. Each kind supports only the fields that its row of the
+// schema table lists; any other is rejected with upstream's message. Pure.
 
 /// A field selector.
 package struct FieldSelector: Sendable, Hashable {
@@ -19,12 +19,12 @@ package struct FieldSelector: Sendable, Hashable {
     package static let requirementsMax = 1000
 
     package var requirements: [Requirement]
-    /// Fields of custom resources mean what stands there, whatever their names mean in built-in kinds.
+    /// Whether field names are plain paths, as for custom resources, without the special cases of built-in kinds.
     private var isPlain = false
 
     package init(requirements: [Requirement]) { self.requirements = requirements }
 
-    /// From text, checked against what `resource` supports (nil: unchecked); refuses with 400.
+    /// Parses a selector and, unless `resource` is nil, checks that it supports the fields. Throws a 400 error.
     package init(_ text: String, for resource: ResourceSchema?) throws(StatusError) {
         requirements = []
         for part in Self.split(text) where !part.isEmpty {
@@ -82,7 +82,7 @@ package struct FieldSelector: Sendable, Hashable {
         return nil
     }
 
-    /// nil when a backslash escapes nothing, or a special character stands bare.
+    /// Removes the escapes from a value. Returns nil for an invalid escape or an unescaped special character.
     private static func unescaped(_ text: Substring) -> String? {
         var value = ""
         var isEscaped = false
@@ -130,7 +130,7 @@ package struct FieldSelector: Sendable, Hashable {
         }
     }
 
-    /// The values of a field label in an object: one text, or several (`status.podIPs`).
+    /// The values of a selectable field in an object: usually one, but several for `status.podIPs`.
     package static func values(of field: String, in object: JSON) -> [String] {
         switch field {
         case "status.podIPs": return object["status", "podIPs"]?.elements.compactMap { $0["ip"]?.string } ?? [""]
@@ -148,7 +148,8 @@ package struct FieldSelector: Sendable, Hashable {
         }
     }
 
-    /// core and events.k8s.io Events are the same objects under two sets of names.
+    /// The path of a field. It maps between `involvedObject` and `regarding`, because core and events.k8s.io Events are
+    /// the same objects with different field names.
     private static func path(_ field: String, in object: JSON) -> [String] {
         var path = field.split(separator: ".").map(String.init)
         if path.first == "regarding", object["regarding"] == nil { path[0] = "involvedObject" }

@@ -1,6 +1,5 @@
-// Label selectors: which objects a list, a watch or a controller means. Made from text (`a=b,c in (d,e),!f`), from a
-// LabelSelector object or from a plain map. Pure values; a selector that cannot be understood is refused, never
-// widened.
+// Label selectors for lists, watches and controllers. They are parsed from text (`a=b,c in (d,e),!f`), from a
+// LabelSelector object or from a plain map. An invalid selector is rejected, never widened. Pure.
 
 /// A label selector.
 package struct LabelSelector: Sendable, Hashable {
@@ -12,7 +11,7 @@ package struct LabelSelector: Sendable, Hashable {
     package struct Requirement: Sendable, Hashable {
         package var key: String
         package var op: Operator
-        /// Sorted.
+        /// The values to compare with, sorted.
         package var values: [String]
 
         package init(key: String, op: Operator, values: [String] = []) {
@@ -23,7 +22,7 @@ package struct LabelSelector: Sendable, Hashable {
     }
 
     package var requirements: [Requirement]
-    /// Selects nothing at all (an absent LabelSelector object).
+    /// Whether the selector matches nothing, as an absent LabelSelector object does.
     package var isNothing: Bool
 
     package static let everything = LabelSelector(requirements: [])
@@ -34,7 +33,7 @@ package struct LabelSelector: Sendable, Hashable {
         self.isNothing = isNothing
     }
 
-    /// From text: `a=b,c in (d,e),!f`; refuses with 400.
+    /// Parses a selector such as `a=b,c in (d,e),!f`. Throws a 400 error.
     package init(_ text: String) throws(StatusError) {
         var parser = LabelSelectorParser(text)
         let requirements = try parser.requirements()
@@ -42,7 +41,7 @@ package struct LabelSelector: Sendable, Hashable {
         self.init(requirements: requirements)
     }
 
-    /// From a LabelSelector object: absent selects nothing, an empty one everything.
+    /// Reads a LabelSelector object. An absent one selects nothing, an empty one everything.
     package init(object: JSON?) throws(StatusError) {
         guard let object, !object.isNull else {
             self = .nothing
@@ -57,7 +56,8 @@ package struct LabelSelector: Sendable, Hashable {
         self.init(requirements: requirements)
     }
 
-    /// From a plain map (`spec.selector` of a Service or ReplicationController): absent and empty select nothing.
+    /// Reads a plain map (`spec.selector` of a Service or ReplicationController). An absent or empty map selects
+    /// nothing.
     package init(map: JSON?) {
         let labels = map?.stringMap ?? [:]
         self.init(
@@ -86,7 +86,7 @@ package struct LabelSelector: Sendable, Hashable {
 }
 
 extension LabelSelector.Requirement {
-    /// An element of `matchExpressions`.
+    /// Reads an element of `matchExpressions`.
     init(expression: JSON) throws(StatusError) {
         let op = expression["operator"]?.string ?? ""
         let known: [String: LabelSelector.Operator] = [
@@ -112,7 +112,7 @@ extension LabelSelector.Requirement {
         }
     }
 
-    /// Whether the sorted values hold this one.
+    /// Whether `values` contains `value`, by binary search.
     private func lists(_ value: String) -> Bool {
         var low = 0
         var high = values.count
@@ -128,7 +128,7 @@ extension LabelSelector.Requirement {
         return order(left, right)
     }
 
-    /// Key and values must be a label's.
+    /// Checks that the key and the values are valid for a label.
     func checkText() throws(StatusError) {
         if let problem = Names.qualifiedName(key).first { throw invalid("key", key, problem) }
         for (index, value) in values.enumerated() where op != .greater && op != .less {

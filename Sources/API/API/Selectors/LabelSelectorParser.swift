@@ -1,4 +1,4 @@
-// The text of a label selector, token by token, with upstream's messages for what is not understood.
+// Parses the text of a label selector. Syntax errors have upstream's messages.
 
 struct LabelSelectorParser {
     private enum Token: Equatable {

@@ -1,8 +1,8 @@
-// Collects the causes of a 422 answer. Every message has the shape that upstream's clients know: the type of the
-// error, the value (strings quoted, structures as JSON) and a detail. Paths are texts such as
-// `spec.containers[0].name`. Pure: it never decides whether a request is refused, it only lists why it would be.
+// Collects the causes of a 422 response. Each message has upstream's format: the type of the error, the value (strings
+// quoted, structures as JSON) and a detail. Paths look like `spec.containers[0].name`. It only lists errors; the caller
+// decides whether to reject the request.
 
-/// Where in an object something is wrong.
+/// The path of a field in an error message.
 package struct FieldPath: Sendable, Hashable, ExpressibleByStringLiteral {
     package let text: String
     package init(_ text: String) { self.text = text }
@@ -14,7 +14,7 @@ package struct FieldPath: Sendable, Hashable, ExpressibleByStringLiteral {
     package func key(_ key: String) -> FieldPath { FieldPath("\(text)[\(key)]") }
 }
 
-/// A list of field errors in the making.
+/// The field errors that validation has found so far.
 package struct Issues: Sendable {
     package private(set) var list: [StatusCause] = []
     package init() {}
@@ -34,7 +34,7 @@ package struct Issues: Sendable {
         append("FieldValueInvalid", "Invalid value: \((value ?? .null).messageText)", path, detail)
     }
 
-    /// One error for each detail.
+    /// Reports one error for each detail, and so none for an empty list.
     package mutating func invalid(_ path: FieldPath, _ value: JSON?, _ details: [String]) {
         for detail in details { invalid(path, value, detail) }
     }
@@ -83,7 +83,7 @@ extension Issues {
         if number < 1 || number > 65535 { invalid(path, .int(number), "must be between 1 and 65535, inclusive") }
     }
 
-    /// A member that must be one of a few values; an absent one is left to the caller.
+    /// Reports a value that is not among `supported`. An absent value is not reported.
     package mutating func oneOf(_ path: FieldPath, _ value: JSON?, _ supported: [String]) {
         guard let text = value?.string, !supported.contains(text) else { return }
         unsupported(path, value, supported)

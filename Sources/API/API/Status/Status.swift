@@ -1,13 +1,12 @@
-// The Kubernetes `Status` object: every refusal that a client may see is made here, with upstream's words.
-// It is the only place that knows which reason has which HTTP code. Pure; it must never be given secrets to print.
+// Builds every Kubernetes `Status` object that a client can receive, with upstream's messages. This is the only place
+// that maps reasons to HTTP codes. Pure; it must never be given secrets to print.
 
-/// One cause of a refusal, in `details.causes`.
+/// One cause of an error, in `details.causes`.
 package struct StatusCause: Sendable, Hashable {
-    /// `FieldValueInvalid`, `FieldValueRequired`, ... or `UnexpectedServerResponse`, `FieldManagerConflict`, ...; ""
-    /// leaves it out.
+    /// The type of the cause, such as `FieldValueInvalid` or `FieldManagerConflict`. Omitted if empty.
     package var reason: String
     package var message: String
-    /// The path of the field, e.g. `spec.ports[0].port`; "" leaves it out.
+    /// The path of the field, such as `spec.ports[0].port`. Omitted if empty.
     package var field: String
 
     package init(reason: String, message: String, field: String) {
@@ -49,8 +48,8 @@ package enum Status {
         500: "InternalError", 503: "ServiceUnavailable", 504: "Timeout"
     ]
 
-    /// A failure in free form. `details` nil leaves the member out, an empty object is written as `{}`; `code` nil =
-    /// the reason's own.
+    /// A failure with any reason and message. `details` is omitted if nil, but written if empty. `code` defaults to the
+    /// reason's code.
     package static func failure(
         _ reason: String, _ message: String, details: JSON? = nil, code: Int? = nil
     )
@@ -72,7 +71,7 @@ package enum Status {
         return ["kind": "Status", "apiVersion": "v1", "metadata": [:], "status": "Success", "details": details]
     }
 
-    /// The answer to a subresource that only does something (binding, eviction): 201.
+    /// The 201 response of a subresource that returns no object (binding, eviction).
     package static func created() -> JSON {
         ["kind": "Status", "apiVersion": "v1", "metadata": [:], "status": "Success", "code": 201]
     }
@@ -110,7 +109,7 @@ extension Status {
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 
-    /// A generated name met an existing object again and again.
+    /// The error for `generateName` when the generated names kept colliding with existing objects.
     package static func generateNameConflict(_ resource: GroupVersionResource, _ name: String) -> StatusError {
         failure(
             "AlreadyExists",
@@ -119,7 +118,7 @@ extension Status {
             details: details(group: resource.group, kind: resource.resource, name: name, retryAfterSeconds: 1))
     }
 
-    /// The optimistic lock does not hold.
+    /// The error for an outdated resourceVersion.
     package static func conflict(_ resource: GroupVersionResource, _ name: String) -> StatusError {
         conflict(
             resource, name,
@@ -132,7 +131,7 @@ extension Status {
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 
-    /// 422: one line names the kind, the object and all causes.
+    /// A 422 error whose message names the kind, the object and all causes.
     package static func invalid(_ kind: GroupVersionKind, _ name: String, _ causes: [StatusCause]) -> StatusError {
         let groupKind = kind.group.isEmpty ? kind.kind : "\(kind.kind).\(kind.group)"
         let lines = uniqueLines(causes)
@@ -149,7 +148,7 @@ extension Status {
         return lines.filter { seen.insert($0).inserted }
     }
 
-    /// Admission or a policy refuses: `pods "x" is forbidden: <why>`; without a name the resource alone.
+    /// A rejection by admission or a policy: `pods "x" is forbidden: <why>`. An empty name is omitted.
     package static func forbidden(_ resource: GroupVersionResource, _ name: String, _ why: String) -> StatusError {
         let named = name.isEmpty ? resource.groupResource : "\(resource.groupResource) \(Go.quote(name))"
         return failure(
@@ -179,14 +178,14 @@ extension Status {
         failure("MethodNotAllowed", "the server does not allow this method on the requested resource", details: [:])
     }
 
-    /// 406 for an Accept header that asks for a form this object has not.
+    /// 406 for an Accept header that asks for an unsupported media type.
     package static func notAcceptable(_ accepted: [String]) -> StatusError {
         failure("NotAcceptable", "only the following media types are accepted: \(accepted.joined(separator: ", "))")
     }
 
     package static func notAcceptable(message: String) -> StatusError { failure("NotAcceptable", message) }
 
-    /// 415 for a body that is in no known encoding.
+    /// 415 for a body in an unknown encoding.
     package static func unsupportedMediaType(_ accepted: [String]) -> StatusError {
         failure(
             "UnsupportedMediaType",
@@ -195,7 +194,7 @@ extension Status {
         )
     }
 
-    /// 415 for a patch type that this resource does not take.
+    /// 415 for a patch type that this resource does not support.
     package static func unsupportedPatchType() -> StatusError {
         failure("UnsupportedMediaType", "415: Unsupported Media Type", details: [:])
     }
@@ -216,14 +215,14 @@ extension Status {
             details: details(group: "", kind: "", causes: causes, retryAfterSeconds: retryAfterSeconds))
     }
 
-    /// 410: the history asked for is compacted. `continueToken` lets a list go on inconsistently.
+    /// 410 for a revision that was compacted. With `continueToken` the client can continue a list, without consistency.
     package static func expired(_ message: String, continueToken: String? = nil) -> StatusError {
         var error = failure("Expired", message)
         if let continueToken { error.status["metadata"] = ["continue": .string(continueToken)] }
         return error
     }
 
-    /// 410 for a watch that begins before what is kept.
+    /// 410 for a watch that starts before the oldest retained revision.
     package static func expired(requested: String, oldest: String) -> StatusError {
         expired("too old resource version: \(requested) (\(oldest))")
     }
@@ -268,7 +267,7 @@ extension Status {
         "strict decoding error: \(problems.joined(separator: ", "))"
     }
 
-    /// A patched object that no longer decodes.
+    /// The error for a patch whose result does not decode.
     package static func patchInvalid(_ object: JSON, _ why: String) -> StatusError {
         let message = "Invalid value: \(Go.quote(object.text)): \(why)"
         let cause = StatusCause(reason: "FieldValueInvalid", message: message, field: "patch")
@@ -279,17 +278,17 @@ extension Status {
 
 /// Answers about the body of a request.
 extension Status {
-    /// A body that is no object of any kind: `why` is e.g. `couldn't get version/kind; json parse error: …`.
+    /// The error for a body that is not a Kubernetes object. `why` is, for example, `couldn't get version/kind; …`.
     package static func unrecognized(wanted: String, _ why: String, body: [UInt8]) -> StatusError {
         badRequest("the object provided is unrecognized (must be of type \(wanted)): \(why) (\(summary(body)))")
     }
 
-    /// Bytes that are no JSON at all.
+    /// The error for a body that is not JSON.
     package static func unparsable(wanted: String, _ error: JSONError, body: [UInt8]) -> StatusError {
         unrecognized(wanted: wanted, "couldn't get version/kind; json parse error: \(error.message)", body: body)
     }
 
-    /// JSON that is no object.
+    /// The error for a JSON body that is not an object.
     package static func notAnObject(wanted: String, _ tree: JSON, body: [UInt8]) -> StatusError {
         let shape =
             "struct { APIVersion string \"json:\\\"apiVersion,omitempty\\\"\"; Kind string "

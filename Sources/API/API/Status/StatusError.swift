@@ -1,12 +1,12 @@
-// The error of every request to the API.
+// The error type of all API requests.
 
 /// An error that is a Kubernetes Status: what the API server refused, and why.
 package struct StatusError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The whole Status object.
     package var status: JSON
-    /// Warnings for the client beside the refusal.
+    /// Warnings that are sent to the client with the error.
     package var warnings: [String] = []
-    /// Certainly nothing was done: the same request may be sent to another server at once.
+    /// Whether the request was certainly not executed, so that it may be sent to another server at once.
     package var isUnexecuted = false
 
     package init(status: JSON) { self.status = status }
@@ -21,8 +21,8 @@ package struct StatusError: Error, Sendable, Hashable, CustomStringConvertible {
     package var isNotFound: Bool { code == 404 }
     package var isConflict: Bool { code == 409 && reason == "Conflict" }
     package var isAlreadyExists: Bool { code == 409 && reason == "AlreadyExists" }
-    /// The history that a watch or a continue token asks for is compacted: list again.
+    /// Whether the revision of a watch or a continue token was compacted. The client must list again.
     package var isExpired: Bool { code == 410 }
-    /// The server cannot answer now; the same request may succeed later.
+    /// Whether the server cannot answer now, so that the same request may succeed later.
     package var isTransient: Bool { code == 429 || code >= 500 }
 }

@@ -17,7 +17,7 @@ package final class CustomKind: Sendable {
 
     /// The webhook that converts objects between the versions of a definition.
     package struct Webhook: Sendable, Hashable {
-        /// `clientConfig`
+        /// The webhook's `clientConfig`.
         package var client: JSON
         package var reviewVersions: [String]
 
@@ -33,13 +33,13 @@ package final class CustomKind: Sendable {
         package var definition: String
         /// The revision at which the definition was stored.
         package var revision: Int64
-        /// Changes whenever the definition's spec does.
+        /// A value that changes whenever the definition's spec changes.
         package var edition: String
         package var version: String
         package var storageVersion: String
         /// The version of objects that were stored without one.
         package var firstStoredVersion: String
-        /// nil: all versions have the same content.
+        /// The conversion webhook; nil if all versions have the same content.
         package var webhook: Webhook?
         /// Whether all versions have the same schema.
         package var hasOneSchema: Bool

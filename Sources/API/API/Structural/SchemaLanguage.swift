@@ -1,12 +1,12 @@
-// The parts of the expression language that schemas use: regular expressions and validation rules. This module does not
-// depend on the language; the API server passes an implementation. Every call must have a time limit.
+// The interface to the regular expressions and CEL validation rules that schemas use. This module does not depend on
+// CEL; the API server passes an implementation. Every call must have a time limit.
 
 package protocol SchemaLanguage: Sendable {
-    /// nil: the text is not a regular expression.
+    /// Compiles a regular expression; nil if it is invalid.
     func pattern(_ text: String) -> (any TextPattern)?
-    /// The reason why a text is not a regular expression; nil: it is one.
+    /// The reason why a regular expression is invalid; nil if it is valid.
     func problem(ofPattern text: String) -> String?
-    /// Faults of the rules in a definition's schema, and rules whose estimated cost is too high.
+    /// The errors in the validation rules of a CRD's schema, including rules whose estimated cost is too high.
     func problems(ofRulesIn root: JSON, at path: String) -> [StatusCause]
     /// The compiled `x-kubernetes-validations` of a schema.
     func rules(of schema: JSON, isRoot: Bool) -> (any ValueRules)?
@@ -19,9 +19,9 @@ package protocol TextPattern: Sendable {
 
 /// The compiled rules of one schema.
 package protocol ValueRules: Sendable {
-    /// The rules that a value breaks, with the paths of fields below `path`. The cost is subtracted from the budget;
-    /// when it is used up, the remaining rules are not checked. `isUnchanged`: an update keeps the value, which may
-    /// then break rules that do not compare it with the old one.
+    /// Returns the rules that a value violates, with field paths below `path`. The cost is subtracted from the budget;
+    /// when that is used up, the remaining rules are not checked. If an update leaves the value unchanged
+    /// (`isUnchanged`), only violations of rules that compare it with the old value count.
     func check(
         _ value: JSON, old: JSON?, isUnchanged: Bool, at path: String, budget: inout UInt64
     ) -> [StatusCause]

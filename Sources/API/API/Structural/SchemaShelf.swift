@@ -1,9 +1,9 @@
-// A cache of parsed schemas. When their texts together exceed the limit, the least recently used ones are removed; they
-// are parsed again when they are needed.
+// A cache of parsed schemas. When their total source size exceeds the limit, the least recently used ones are removed,
+// and parsed again on their next use.
 import Synchronization
 
 package final class SchemaShelf: Sendable {
-    /// The size limit for the texts of all cached schemas. A parsed schema takes about five times as much memory.
+    /// The limit on the total source size of the cached schemas. A parsed schema takes about five times as much memory.
     static let sourceBytesMax = 3 << 20
 
     fileprivate struct Entry {

@@ -3,7 +3,7 @@
 // checked before that the schema is structural.
 
 package final class StructuralSchema: Sendable {
-    /// The members that have no named property.
+    /// The rule for members that are not listed in `properties`.
     package enum Extra: Sendable {
         case none
         /// `additionalProperties: true`
@@ -32,7 +32,7 @@ package final class StructuralSchema: Sendable {
     /// Whether this schema or one inside it has validation rules.
     package let hasRules: Bool
 
-    /// `isRoot`: the schema of a whole resource. A pattern that does not compile matches nothing.
+    /// Parses a schema; `isRoot` marks that of a whole resource. A pattern that does not compile matches nothing.
     package init(_ tree: JSON, _ language: any SchemaLanguage, isRoot: Bool = false) {
         type = tree["type"]?.string ?? ""
         var properties: [String: StructuralSchema] = [:]
@@ -73,7 +73,7 @@ package final class StructuralSchema: Sendable {
         return StructuralSchema(tree, language)
     }
 
-    /// The schema of a member; nil: the member is unknown or can be anything.
+    /// The schema of a member; nil if the member is unknown or can be anything.
     package func member(_ name: String) -> StructuralSchema? {
         if let known = properties[name] { return known }
         if case .schema(let inner) = extra { return inner }
@@ -89,7 +89,7 @@ extension StructuralSchema: Hashable {
     package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }
 
-/// The limits of values, except for their type.
+/// A schema's constraints on a value, other than its type.
 final class ValueLimits: Sendable {
     let format: String
     let minimum: Double?
@@ -117,7 +117,7 @@ final class ValueLimits: Sendable {
         "minProperties", "maxProperties", "required", "enum", "allOf", "anyOf", "oneOf", "not"
     ]
 
-    /// nil: the schema has no limits.
+    /// Reads the constraints of a schema; nil if it has none.
     init?(_ tree: JSON, _ language: any SchemaLanguage) {
         guard tree.object?.contains(where: { Self.names.contains($0.key) }) == true else { return nil }
         let wanted = tree["format"]?.string ?? ""

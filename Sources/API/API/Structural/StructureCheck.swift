@@ -3,7 +3,7 @@
 
 package struct StructureCheck {
     package private(set) var causes: [StatusCause] = []
-    /// The highest cost of all rules for one object, in upstream's units.
+    /// The cost limit for all rules of one object, in upstream's units.
     package static let rulesCostMax: UInt64 = 10_000_000
     private var budget = Self.rulesCostMax
 
@@ -105,8 +105,9 @@ extension StructureCheck {
 
 // Validation rules.
 extension StructureCheck {
-    /// `old`: the value before an update; nil: there was none, or it cannot be matched. `isInside`: the value is part
-    /// of one that the update keeps. New rules do not lock existing objects: they count for what an update changes.
+    /// Evaluates the validation rules on a value and its children. `old` is the matching value before an update, if
+    /// there is one. `isInside` says that the update leaves an enclosing value unchanged. New rules apply only to the
+    /// values that an update changes, so that existing objects can still be updated.
     package mutating func rules(
         _ value: JSON, _ schema: StructuralSchema, old: JSON?, isInside: Bool = false, at path: String = ""
     ) {

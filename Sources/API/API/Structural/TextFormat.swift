@@ -1,5 +1,5 @@
-// The text formats that schemas can demand (`format: date-time`). Unknown formats have no effect, as in upstream. The
-// checks use no regular expressions and take linear time.
+// The string formats that schemas can require (`format: date-time`). Unknown formats have no effect, as in upstream.
+// The checks use no regular expressions and take linear time.
 
 package enum TextFormat {
     private static let texts: Set<String> = [

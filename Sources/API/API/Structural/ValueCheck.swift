@@ -1,9 +1,9 @@
 // Checks values against a schema, with upstream's messages. The number of steps is limited, so that a schema with many
-// alternatives cannot occupy a master with a large object. An update does not check unchanged parts again, so that a
-// stricter definition does not lock existing objects.
+// alternatives cannot tie up a master with a large object. An update does not check unchanged values again, so that
+// existing objects can still be updated under a stricter CRD.
 
 package struct ValueCheck {
-    /// The most values that are checked, counted once for each alternative. Upstream has no such limit.
+    /// The maximum number of values to check, counted once for each alternative. Upstream has no such limit.
     static let stepsMax = 5_000_000
     static let causesMax = 200
 
@@ -26,7 +26,7 @@ package struct ValueCheck {
     /// Whether all values were checked.
     package var isComplete: Bool { steps <= Self.stepsMax }
 
-    /// The place as messages show it: `spec.items[0].name`.
+    /// The current path as messages show it: `spec.items[0].name`.
     private var name: String {
         var text = ""
         for step in place { text += text.isEmpty || step.hasPrefix("[") ? step : ".\(step)" }
@@ -46,7 +46,7 @@ package struct ValueCheck {
         fail("Invalid", "Invalid value: \(value.messageText): \(name) in body \(detail)")
     }
 
-    /// A fault of `allOf`, `anyOf`, `oneOf` or `not`. Upstream gives these no place.
+    /// Reports a violation of `allOf`, `anyOf`, `oneOf` or `not`. Upstream gives these no field path.
     private mutating func general(_ detail: String) {
         fail("Invalid", "Invalid value: \"\": \(detail)", at: "")
     }
@@ -57,7 +57,7 @@ package struct ValueCheck {
             "Invalid value: \(Go.quote(found)): \(name) in body must be of type \(wanted): \(Go.quote(found))")
     }
 
-    /// Checks a value. `old`: the value before an update; nil: there was none, or it cannot be matched.
+    /// Checks a value. `old` is the matching value before an update, if there is one.
     package mutating func check(_ value: JSON, _ schema: StructuralSchema, old: JSON? = nil) {
         steps += 1
         guard isComplete, causes.count < Self.causesMax else { return }
@@ -112,7 +112,7 @@ package struct ValueCheck {
     }
 }
 
-// Texts, numbers and enumerations.
+// Strings, numbers and enumerations.
 extension ValueCheck {
     private mutating func scalar(_ value: JSON, _ schema: StructuralSchema, _ limits: ValueLimits) {
         switch value {
@@ -274,7 +274,7 @@ extension ValueCheck {
         }
     }
 
-    /// Reports the faults of the alternative that passed the most checks.
+    /// Reports the errors of the alternative that passed the most checks.
     private mutating func add(bestOf failed: [ValueCheck]) {
         var best: ValueCheck?
         for one in failed where best.map({ one.passed > $0.passed }) ?? true { best = one }

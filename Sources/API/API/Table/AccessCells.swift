@@ -1,4 +1,4 @@
-// Rows of the kinds of access control and of certificates.
+// Table rows of the access control and certificate kinds.
 
 extension CellContext {
     func access(_ kind: String) -> [JSON]? {

@@ -1,4 +1,4 @@
-// Rows of webhook configurations, admission policies and their bindings.
+// Table rows of webhook configurations, admission policies and their bindings.
 
 extension CellContext {
     func admission(_ kind: String) -> [JSON]? {

@@ -1,4 +1,4 @@
-// Rows of HorizontalPodAutoscalers, with the present and the target value of each metric.
+// Table rows of HorizontalPodAutoscalers, with the current and the target value of each metric.
 
 extension CellContext {
     private static let metricsMax = 2
@@ -23,7 +23,7 @@ extension CellContext {
         return texts.count > Self.metricsMax ? "\(shown) + \(texts.count - Self.metricsMax) more..." : shown
     }
 
-    /// `autoscaling/v1` has one metric.
+    /// The Targets cell for `autoscaling/v1`, whose only metric is CPU utilization.
     private var oldTarget: String {
         guard let target = object["spec", "targetCPUUtilizationPercentage"]?.int else { return "<none>" }
         let current = object["status", "currentCPUUtilizationPercentage"]?.int.map { "\($0)%" } ?? "<unknown>"

@@ -1,4 +1,4 @@
-// Rows of the core kinds: nodes, services, configuration, events.
+// Table rows of the core kinds: nodes, services, configuration, events.
 
 extension CellContext {
     func core(_ kind: String) -> [JSON]? {

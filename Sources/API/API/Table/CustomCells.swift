@@ -1,7 +1,7 @@
-// The cells of custom resources, by the columns of their definition.
+// Table rows of custom resources, according to the printer columns of their CRD.
 
 extension CustomKind {
-    /// The cells of an object: its name, then what the columns' paths find.
+    /// The cells of an object: its name, then the value at each column's path.
     func cells(_ row: CellContext, _ columns: [ColumnSchema]) -> [JSON] {
         var cells = [row.name]
         for (path, column) in zip(traits.columns, columns.dropFirst()) {

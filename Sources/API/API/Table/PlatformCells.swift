@@ -1,4 +1,4 @@
-// Rows of the kinds of storage, networks, limits, flow control and devices.
+// Table rows of the kinds for storage, networking, limits, flow control and devices.
 
 extension CellContext {
     func platform(_ kind: String) -> [JSON]? { storage(kind) ?? network(kind) ?? rest(kind) }

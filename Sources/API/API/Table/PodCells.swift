@@ -86,7 +86,7 @@ struct PodStatusCell {
         lastRestart = max(lastRestart ?? time, time)
     }
 
-    /// True while an init container keeps the others from starting.
+    /// Reads the statuses of the init containers. Returns true while one of them keeps the others from starting.
     private mutating func readInit(_ pod: JSON, _ sidecars: Set<String>, _ sidecarPart: inout PodStatusCell) -> Bool {
         for (index, container) in (pod["status", "initContainerStatuses"]?.elements ?? []).enumerated() {
             count(container)

@@ -1,6 +1,5 @@
-// Objects as rows of a Table: what `kubectl get` shows. The columns are in the schema table, the cells are made here,
-// kind by kind, as upstream's printers make them. `now` is an argument; nothing is read from a clock. Absent fields
-// never trap.
+// Formats objects as rows of a Table, which `kubectl get` shows. The columns come from the schema table; the cells are
+// computed per kind, as upstream's printers do. The time is an argument. Absent fields never trap.
 
 /// One row of a Table.
 package struct TableRow: Sendable, Hashable {
@@ -43,7 +42,7 @@ extension SchemaTable {
         return TableRow(cells: cells)
     }
 
-    /// Kinds without columns of their own show when they were made.
+    /// The columns of a resource. A kind without its own gets the name and the creation time.
     private static func columns(of resource: ResourceSchema) -> [ColumnSchema] {
         if !resource.columns.isEmpty { return resource.columns }
         return [
@@ -61,7 +60,7 @@ struct CellContext {
     var name: JSON { .string(object.name) }
     var age: JSON { .string(Timestamp.age(object["metadata", "creationTimestamp"]?.string, now: now)) }
 
-    /// A cell of a kind that has no code here.
+    /// The cell of a kind that has no printer of its own.
     func plain(_ column: String) -> JSON {
         switch column {
         case "Name": name

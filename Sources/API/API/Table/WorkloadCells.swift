@@ -1,4 +1,4 @@
-// Rows of workload kinds and of related kinds.
+// Table rows of the workload kinds and related kinds.
 
 extension CellContext {
     func workload(_ kind: String) -> [JSON]? {

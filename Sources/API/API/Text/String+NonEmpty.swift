@@ -1,6 +1,6 @@
-// Fields of objects are often empty texts where a value is missing.
+// Turns empty strings into nil, because fields of objects often use them for a missing value.
 
 extension String {
-    /// nil for the empty string.
+    /// The string, or nil if it is empty.
     package var nonEmpty: String? { isEmpty ? nil : self }
 }

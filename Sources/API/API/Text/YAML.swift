@@ -1,7 +1,7 @@
-// YAML text ⇄ trees. Plain scalars mean what upstream's converter makes of them: YAML 1.1 booleans (`y`, `on`), octal
-// and hexadecimal numbers, `~`. Size, depth and the number of nodes that aliases make are limited.
+// Converts between YAML and JSON trees. Plain scalars are read as upstream's converter reads them: YAML 1.1 booleans
+// (`y`, `on`), octal and hexadecimal numbers, `~`. Size, depth and the expansion of aliases are limited.
 
-/// Text that is no YAML, in upstream's words (`yaml: line 3: …`).
+/// A YAML error with upstream's message (`yaml: line 3: …`).
 package struct YAMLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var message: String
     package var description: String { message }
@@ -10,15 +10,15 @@ package struct YAMLError: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 package enum YAML {
-    /// The most bytes of a text, and of the scalars that its aliases repeat.
+    /// The size limit of the input, and of the scalars that its aliases repeat.
     package static let bytesMax = 8 << 20
-    /// The most nodes that aliases may repeat.
+    /// The maximum number of nodes that aliases may repeat.
     package static let nodesMax = 1_000_000
     package static let depthMax = 256
-    /// The most duplicate keys that are reported.
+    /// The maximum number of duplicate keys that are reported.
     static let duplicatesMax = 100
 
-    /// One document; doubled keys are an error in upstream's words. An empty text is null.
+    /// Parses one document and throws for duplicate keys. Empty input is null.
     package static func parse(_ bytes: [UInt8]) throws(YAMLError) -> JSON {
         var duplicates: [String] = []
         let tree = try parse(bytes, duplicates: &duplicates)
@@ -28,8 +28,8 @@ package enum YAML {
 
     package static func parse(_ text: String) throws(YAMLError) -> JSON { try parse(Array(text.utf8)) }
 
-    /// One document in which the last of doubled keys counts; `duplicates` gets upstream's words for each:
-    /// `line 5: key "data" already set in map`.
+    /// Parses one document. For a duplicate key the last value wins, and `duplicates` gets upstream's message: `line 5:
+    /// key "data" already set in map`.
     package static func parse(_ bytes: [UInt8], duplicates: inout [String]) throws(YAMLError) -> JSON {
         var composer = try composer(bytes)
         let tree = try composer.document()
@@ -37,7 +37,7 @@ package enum YAML {
         return tree ?? .null
     }
 
-    /// All documents; empty ones are left out.
+    /// Parses all documents and skips the empty ones.
     package static func parseAll(_ bytes: [UInt8]) throws(YAMLError) -> [JSON] {
         var composer = try composer(bytes)
         var documents: [JSON] = []
@@ -69,7 +69,7 @@ package enum YAML {
 /// The values of scalars.
 enum YAMLScalar {
     private static let strings: Set<String> = ["tag:yaml.org,2002:binary", "tag:yaml.org,2002:str"]
-    /// With these, a quoted text means what it would without quotes: `!!int '80'`.
+    /// Tags that make a quoted scalar mean what it would without quotes: `!!int '80'`.
     private static let others = Set(["bool", "float", "int", "null"].map { "tag:yaml.org,2002:\($0)" })
 
     static func value(_ scalar: YAMLScalarText) throws(YAMLError) -> JSON {
@@ -87,13 +87,13 @@ enum YAMLScalar {
         }
     }
 
-    /// Whether an unquoted text is read as this string, also by readers that know times and numbers of base 60.
+    /// Whether `text` is still a string without quotes, even for parsers that support timestamps and base-60 numbers.
     static func isString(_ text: String) -> Bool {
         if isTime(text.utf8) || isSexagesimal(text.utf8) { return false }
         do throws(YAMLError) { return try plain(text) == .string(text) } catch { return false }
     }
 
-    /// `2024-1-2`, `2024-01-02T03:04:05Z`, `2024-01-02 03:04:05`.
+    /// Whether `text` looks like `2024-1-2`, `2024-01-02T03:04:05Z` or `2024-01-02 03:04:05`.
     private static func isTime(_ text: String.UTF8View) -> Bool {
         let year = text.prefix { $0.isDigit }
         guard year.count == 4, text.dropFirst(4).first == UInt8(ascii: "-") else { return false }
@@ -106,7 +106,7 @@ enum YAMLScalar {
             && rest.dropFirst().allSatisfy { $0.isDigit || ":.+-Z".utf8.contains($0) }
     }
 
-    /// `12:30`, `1:20:59.5`.
+    /// Whether `text` is a base-60 number such as `12:30` or `1:20:59.5`.
     private static func isSexagesimal(_ text: String.UTF8View) -> Bool {
         let body = text.first.map { "+-".utf8.contains($0) } == true ? text.dropFirst() : text[...]
         let parts = body.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
@@ -141,12 +141,12 @@ enum YAMLScalar {
         guard isDecimal, text.utf8.first != UInt8(ascii: "+") || body.count + 1 == digits.count,
             let value = Double(digits)
         else { return nil }
-        // Upstream's way through JSON leaves no fraction of zero: `8080.0` is a port.
+        // Upstream converts through JSON, which drops a zero fraction: `8080.0` is a valid port.
         if let whole = Int64(exactly: value) { return .int(whole) }
         return value.isFinite ? .double(value) : nil
     }
 
-    /// As Go's base-0 integers: `0x`, `0o`, `0b`, and a leading zero for octal.
+    /// Parses an integer as Go does with base 0: `0x`, `0o`, `0b`, and a leading zero for octal.
     private static func integer(_ text: String) -> Int64? {
         let isNegative = text.hasPrefix("-")
         let body = text.drop { $0 == "+" || $0 == "-" }

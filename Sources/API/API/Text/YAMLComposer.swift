@@ -1,5 +1,5 @@
-// Events → trees, in one pass. Keys come out sorted, as upstream's converter leaves them. Depth, the number of nodes
-// and the bytes that aliases repeat are limited: a small text must not become a large tree.
+// Builds JSON trees from YAML events in one pass. Keys are sorted, as by upstream's converter. The depth, and the nodes
+// and bytes that aliases repeat, are limited: a small input must not become a large tree.
 
 struct YAMLComposer: ~Copyable {
     /// A tree with an anchor, which aliases repeat.
@@ -13,7 +13,7 @@ struct YAMLComposer: ~Copyable {
     private var anchors: [String: Anchored] = [:]
     private var nodes = 0
     private var bytes = 0
-    /// The nodes and bytes that aliases repeated: the text itself is limited by its length.
+    /// The nodes and bytes that aliases have repeated. Other nodes need no count, because the input size limits them.
     private var repeated = (nodes: 0, bytes: 0)
     private var depth = 0
     /// Keys that were set twice, in upstream's words: `line 5: key "data" already set in map`.

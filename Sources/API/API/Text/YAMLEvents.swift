@@ -1,9 +1,9 @@
-// The events of a YAML text, read with libyaml, which Yams brings along. It takes UTF-8 and, by their byte-order marks,
-// UTF-16 texts, and refuses what is no YAML with upstream's words, since upstream's parser descends from it. It owns
-// libyaml's memory and must never hand out a pointer into it.
+// The parser events of a YAML text, read with the libyaml that Yams includes. It accepts UTF-8, and UTF-16 with a
+// byte-order mark. Its error messages match upstream's, whose parser descends from libyaml. It owns libyaml's memory
+// and must never hand out a pointer into it.
 import CYaml
 
-/// The next part of a text.
+/// One event of the YAML parser.
 enum YAMLEvent {
     case scalar(YAMLScalarText, anchor: String?)
     case alias(String)
@@ -18,7 +18,7 @@ enum YAMLEvent {
 /// A scalar as it is written.
 struct YAMLScalarText {
     var text: String
-    /// Neither quoted nor a block: its value depends on what it looks like.
+    /// Whether the scalar is neither quoted nor a block, so that its type is inferred from its text.
     var isPlain: Bool
     /// `tag:yaml.org,2002:str` and the like; nil when none is written.
     var tag: String?
@@ -56,7 +56,7 @@ struct YAMLEvents: ~Copyable {
         }
     }
 
-    /// Nil for the start of the stream.
+    /// Converts a libyaml event; nil for the start of the stream.
     private static func event(_ event: yaml_event_t) -> YAMLEvent? {
         switch event.type {
         case YAML_SCALAR_EVENT: .scalar(scalar(event), anchor: string(event.data.scalar.anchor))

@@ -1,5 +1,5 @@
-// Trees → YAML text in block style, keys sorted, as upstream answers `application/yaml`. Texts that could be read as
-// something else are quoted.
+// Writes JSON trees as block-style YAML with sorted keys, as upstream does for `application/yaml`. Strings that could
+// be read as another type are quoted.
 
 extension YAML {
     package static func write(_ value: JSON) -> [UInt8] { Array(text(value).utf8) }
@@ -53,7 +53,7 @@ extension YAML {
         }
     }
 
-    /// Several lines as a literal block, where nothing in them would be lost.
+    /// Formats a multi-line string as a literal block; nil if that would not preserve it exactly.
     private static func literal(_ text: String, _ indent: Int) -> String? {
         guard text.contains("\n"), !text.hasPrefix(" "), !text.hasPrefix("\n"), !text.hasSuffix("\n\n") else {
             return nil

@@ -1,5 +1,5 @@
-// The text of a cron schedule, refused with the words that clients know from upstream. Pure; the time zone that an old
-// text may name is looked up by a function.
+// Parses a cron schedule. Errors have upstream's messages. Pure; a time zone that the schedule names is looked up
+// through a function that the caller passes.
 
 /// Why a schedule cannot be read.
 package struct CronError: Error, Sendable, Hashable {
@@ -8,7 +8,7 @@ package struct CronError: Error, Sendable, Hashable {
 }
 
 extension CronSchedule {
-    /// `zone` counts unless the text begins with a time zone of its own (`TZ=Asia/Tokyo 0 5 * * *`).
+    /// Parses a schedule in `zone`, unless it begins with its own time zone (`TZ=Asia/Tokyo 0 5 * * *`).
     package init(
         _ given: String, in zone: ZoneRules = .utc, zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) throws(CronError) {
@@ -79,7 +79,7 @@ private struct CronBounds {
         range: 1...12, names: ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"])
     static let weekdays = CronBounds(range: 0...6, names: ["sun", "mon", "tue", "wed", "thu", "fri", "sat"])
 
-    /// `1,3-5,*/10`
+    /// Parses one field, such as `1,3-5,*/10`.
     func read(_ text: String) throws(CronError) -> CronField {
         var field = CronField()
         for part in text.split(separator: ",") {
@@ -139,20 +139,20 @@ private struct CronBounds {
     }
 }
 
-/// Lengths of time as Go writes them: `1h30m`, `1.5h`, `300ms`.
+/// Durations in Go's notation: `1h30m`, `1.5h`, `300ms`.
 package enum GoDuration {
     private static let units: [String: Double] = [
         "ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600
     ]
-    /// Go counts nanoseconds in 64 bits.
+    /// The longest duration, because Go counts nanoseconds in 64 bits.
     private static let secondsMax = 9_223_372_036.0
 
-    /// nil when the text is no length of time.
+    /// Parses a duration; nil if it is invalid.
     package static func milliseconds(_ text: String) -> Int64? {
         do throws(CronError) { return Int64(try seconds(text) * 1000) } catch { return nil }
     }
 
-    /// Go's words for a text that is no length of time; nil when it is one.
+    /// Go's error message for an invalid duration; nil if it is valid.
     package static func problem(_ text: String) -> String? {
         do throws(CronError) { _ = try seconds(text) } catch { return error.message }
         return nil

@@ -1,5 +1,5 @@
-// When a CronJob runs: five fields (`30 6 * * 1-5`), a name for them (`@daily`) or an interval (`@every 90m`), in one
-// time zone. Seconds since 1970 in and out. Pure; every search ends.
+// The schedule of a CronJob in one time zone: five fields (`30 6 * * 1-5`), a macro (`@daily`) or an interval (`@every
+// 90m`). All times are seconds since 1970. Pure; every search terminates.
 
 /// A parsed schedule.
 package enum CronSchedule: Sendable, Hashable {
@@ -41,8 +41,8 @@ package struct CronTimes: Sendable, Hashable {
 
     init(zone: ZoneRules) { self.zone = zone }
 
-    /// Goes forward in real time, so that an hour that clocks skip never matches and one that they repeat matches
-    /// twice.
+    /// The first matching time after `start`. The search advances in real time, so an hour that daylight saving skips
+    /// never matches, and one that it repeats matches twice.
     func next(after start: Int64) -> Int64? {
         var at = start + 1
         var last: Int64?
@@ -70,7 +70,7 @@ package struct CronTimes: Sendable, Hashable {
         }
     }
 
-    /// Where both kinds of days are restricted, one of them is enough.
+    /// Whether a day matches. If both the day of the month and the weekday are restricted, either one suffices.
     private func matches(_ day: Int64, _ dayOfMonth: Int64) -> Bool {
         let month = days.bits & 1 << UInt64(dayOfMonth) != 0
         let week = weekdays.bits & 1 << UInt64(Timestamp.weekday(day)) != 0
@@ -85,7 +85,7 @@ package struct CronTimes: Sendable, Hashable {
     }
 }
 
-/// The values of one field, and whether it leaves all of them open (`*`).
+/// The values that one field matches, and whether it is unrestricted (`*`).
 struct CronField: Sendable, Hashable {
     var bits: UInt64 = 0
     var isOpen = false

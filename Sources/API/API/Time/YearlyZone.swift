@@ -37,7 +37,7 @@ struct YearlyZone: Sendable, Hashable {
         return isDaylight ? daylight.offset : standard
     }
 
-    /// Letters, or anything between `<` and `>`.
+    /// Skips a zone name: letters, or anything between `<` and `>`.
     private static func dropName(_ rest: inout Substring) -> Bool {
         if rest.first == "<" {
             guard let end = rest.firstIndex(of: ">") else { return false }
@@ -49,7 +49,7 @@ struct YearlyZone: Sendable, Hashable {
         return name.count >= 3
     }
 
-    /// `[+-]h[:m[:s]]` in seconds.
+    /// Parses `[+-]h[:m[:s]]` into seconds.
     static func time(_ rest: inout Substring) -> Int64? {
         let sign: Int64 = rest.first == "-" ? -1 : 1
         if rest.first == "-" || rest.first == "+" { rest = rest.dropFirst() }
@@ -74,9 +74,9 @@ struct YearlyZone: Sendable, Hashable {
 /// A day of each year and a time of that day.
 struct YearlyMoment: Sendable, Hashable {
     private enum Day: Hashable {
-        /// 1...365, never the 29th of February.
+        /// The day of the year from 1 to 365, not counting 29 February.
         case julian(Int64)
-        /// 0...365.
+        /// The day of the year from 0 to 365, counting 29 February.
         case ordinal(Int64)
         /// The `week`th such weekday of a month; 5 is the last one.
         case weekday(month: Int64, week: Int64, day: Int64)

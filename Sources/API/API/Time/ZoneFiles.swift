@@ -1,5 +1,5 @@
-// Reads time zones from the system's tz database, where upstream looks for them. A name never leads out of the
-// database's folders.
+// Reads time zones from the system's tz database, in the directories where upstream looks. A zone name can never escape
+// those directories.
 import Glibc
 
 package enum ZoneFiles {

@@ -1,5 +1,5 @@
-// The offsets of a place from UTC, as the system's tz database holds them (TZif, RFC 8536): the changes of the past
-// and, for all later years, the rule at the end of the file. Pure; bytes of another format give nil.
+// The UTC offsets of a time zone from the system's tz database (TZif, RFC 8536): the recorded transitions and, for all
+// later years, the rule at the end of the file. Pure.
 
 /// The clock of one time zone.
 package struct ZoneRules: Sendable, Hashable {
@@ -15,7 +15,7 @@ package struct ZoneRules: Sendable, Hashable {
     package static let utc = ZoneRules()
     private init() {}
 
-    /// From the bytes of a TZif file.
+    /// Parses a TZif file; nil if it is malformed.
     package init?(_ bytes: [UInt8]) {
         var reader = ZoneReader(bytes)
         guard let old = reader.header() else { return nil }
@@ -58,8 +58,8 @@ package struct ZoneRules: Sendable, Hashable {
         return low == 0 ? first : offsets[low - 1]
     }
 
-    /// The instant at which clocks there show a time, given as if it were UTC. Of a time that clocks skip or show
-    /// twice, one that is right on one side of the change.
+    /// Converts a local time, given as if it were UTC, to an instant. For a time that is skipped or repeated, it uses
+    /// the offset of one side of the transition.
     package func instant(ofLocal local: Int64) -> Int64 {
         local - offset(at: local - offset(at: local))
     }
@@ -91,7 +91,7 @@ private struct ZoneReader {
     var left: Int { max(0, bytes.count - at) }
     mutating func skip(_ count: Int) { at += count }
 
-    /// A signed big-endian number; zero beyond the end.
+    /// Reads a signed big-endian number; returns 0 if too few bytes are left.
     mutating func integer(_ count: Int) -> Int64 {
         guard left >= count else { return 0 }
         var value: Int64 = bytes[at] & 0x80 == 0 ? 0 : -1

@@ -1,9 +1,9 @@
-// 64 bits of FNV-1a: a hash that is the same in every process and release, unlike Swift's own.
+// 64-bit FNV-1a: a hash that is the same in every process and release, unlike Swift's own.
 
 package enum FNV {
     package static let empty: UInt64 = 0xcbf2_9ce4_8422_2325
 
-    /// The hash of text that was hashed so far and of `bytes` after it.
+    /// Hashes `bytes`. Pass an earlier result as `hash` to continue it.
     package static func hash(_ bytes: some Sequence<UInt8>, after hash: UInt64 = empty) -> UInt64 {
         bytes.reduce(hash) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }

@@ -1,4 +1,4 @@
-// Texts as Go prints them: messages that clients show or match quote strings and values in Go's way.
+// Formats strings and values as Go does, for messages that clients show or match.
 
 /// Go's notations.
 package enum Go {

@@ -1,5 +1,5 @@
-// Reading and changing a tree by member name and index. A read of something absent is nil, never a trap;
-// a write through an absent or scalar value makes the objects on the way.
+// Reads and changes a JSON tree by member name and index. Reading an absent value returns nil and never traps. Writing
+// through an absent or scalar value creates the intermediate objects.
 
 extension JSON {
     package var string: String? { if case .string(let value) = self { value } else { nil } }
@@ -28,8 +28,8 @@ extension JSON {
     /// The elements of an array; empty for everything else.
     package var elements: [JSON] { array ?? [] }
 
-    /// A member of an object: nil where this is no object or has no such member. Assigning nil removes;
-    /// assigning to a member of something that is no object makes it one.
+    /// A member of an object; nil if this is not an object or has no such member. Assigning nil removes the member.
+    /// Assigning to a member of a non-object replaces that value with an object.
     package subscript(key: String) -> JSON? {
         get { if case .object(let object) = self { object[key] } else { nil } }
         set {
@@ -43,7 +43,7 @@ extension JSON {
         }
     }
 
-    /// The value at a chain of member names, e.g. `pod["spec", "nodeName"]`; assigning makes the objects on the way.
+    /// The value at a path of member names, such as `pod["spec", "nodeName"]`. Assigning creates missing parents.
     package subscript(first: String, second: String, rest: String...) -> JSON? {
         get {
             var here = self[first]?[second]
@@ -58,7 +58,7 @@ extension JSON {
         }
     }
 
-    /// The element of an array: nil where this is no array or has no such index.
+    /// An element of an array; nil if this is not an array or the index is out of range.
     package subscript(index: Int) -> JSON? {
         if case .array(let values) = self, values.indices.contains(index) { values[index] } else { nil }
     }
@@ -84,7 +84,8 @@ extension JSON {
         modify(first) { $0.setValue(value, at: Array(path.dropFirst())) }
     }
 
-    /// Changes one member in place; makes this an object, and the member `null`, where they are absent.
+    /// Changes one member in place. First makes this value an object if it is not one, and adds the member as `null` if
+    /// it is absent.
     package mutating func modify<R>(_ key: String, _ body: (inout JSON) throws -> R) rethrows -> R {
         var object: JSONObject
         if case .object(let existing) = self { object = existing } else { object = [:] }
@@ -93,7 +94,7 @@ extension JSON {
         return try object.modify(key, body)
     }
 
-    /// A mapping of names to strings (labels, annotations); members that are no strings are left out.
+    /// The object as a map of strings (labels, annotations). Members of other types are left out.
     package var stringMap: [String: String] {
         guard case .object(let object) = self else { return [:] }
         return Dictionary(

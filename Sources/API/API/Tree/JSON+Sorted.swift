@@ -1,7 +1,7 @@
-// The order in which Go writes a map: clients see it where upstream builds an object itself.
+// Sorts members in the order in which Go writes a map. Clients see that order in objects that upstream builds itself.
 
 extension JSON {
-    /// The same tree with the members of each object by the bytes of their keys.
+    /// The same tree with the members of each object sorted by the bytes of their keys.
     package var sorted: JSON {
         switch self {
         case .array(let values): .array(values.map(\.sorted))

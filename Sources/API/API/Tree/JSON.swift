@@ -1,6 +1,6 @@
-// The object tree that every Kubernetes object is handled as: an enum with ordered members.
-// Parsing and writing stand in JSONParser.swift and JSONWriter.swift. It is a value: copies are cheap and never shared.
-// It must never lose information that a client sent: integers keep 64 bits, members keep their order.
+// The JSON tree that represents every Kubernetes object: an enum with ordered members and cheap copies.
+// JSONParser.swift parses it and JSONWriter.swift writes it. It must never lose information that a client sent:
+// integers keep 64 bits, and members keep their order.
 
 /// A JSON value.
 package enum JSON: Sendable, Hashable {
@@ -56,10 +56,10 @@ package struct JSONObject: Sendable {
         }
     }
 
-    /// Appends a member whose key may be there already: `keepLastOfEachKey` must follow before anybody reads.
+    /// Appends a member without checking for a duplicate key. Call `keepLastOfEachKey` before the object is read.
     mutating func appendUnchecked(_ member: Member) { members.append(member) }
 
-    /// Of members with one key the value of the last stays, at the place of the first.
+    /// Removes duplicate keys. Each key keeps its last value and its first position.
     mutating func keepLastOfEachKey() {
         if members.count <= MemberTable.comparedMax, !hasDoubledKeyAmongFew { return }
         let all = members

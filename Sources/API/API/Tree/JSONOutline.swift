@@ -3,7 +3,7 @@
 // checks its syntax and limits its depth.
 
 package enum JSONOutline {
-    /// A path longer than this is cut: it is shown to people.
+    /// Longer paths are truncated, because they appear in messages.
     static let pathBytesMax = 1024
 
     private struct Level {
@@ -11,7 +11,8 @@ package enum JSONOutline {
         /// The hash of the path of this object or array.
         let hash: UInt64
         let isTop: Bool
-        /// The element, or the last member's key, and the hash of its path.
+        /// The current position in this container: an element's index or the last member's key, with the hash of its
+        /// path.
         var index = 0
         var key = 0..<0
         var memberHash: UInt64
@@ -47,9 +48,9 @@ package enum JSONOutline {
         return path
     }
 
-    /// The messages about doubled fields (given by path) and unknown ones (given as messages, `unknown field "a.b"`),
-    /// in the order of the text. An unknown field that is doubled is reported as unknown only, without the fields in
-    /// it.
+    /// The messages about duplicate fields (given as paths) and unknown fields (given as messages, `unknown field
+    /// "a.b"`), in the order of the text. A duplicate field that is unknown, or lies inside an unknown one, gets no
+    /// message of its own.
     package static func problems(duplicates: [String], unknown: [String], in text: [UInt8]) -> [String] {
         let unknownPaths = unknown.map { String($0.dropFirst("unknown field \"".count).dropLast()) }
         let doubled = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isBelow($0) } }

@@ -1,11 +1,11 @@
-// JSON text → tree, in one pass over the bytes: the hot path of every request. Strict: bad UTF-8, bad escapes, trailing
-// bytes and too deep nesting are refused, whole numbers of 64 bits are exact. Messages are those of Go's decoder, since
-// clients show them. It must never read outside its buffer, whatever the bytes are.
+// Parses JSON in one pass over the bytes; this is on the hot path of every request. Invalid UTF-8, invalid escapes,
+// trailing bytes and excessive nesting are rejected, and 64-bit integers are exact. Messages are those of Go's decoder,
+// since clients show them. It must never read outside its buffer, whatever the input.
 import Glibc
 
-/// Bytes that are no JSON.
+/// A JSON syntax error.
 package struct JSONError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// In Go's words: `invalid character 'b' looking for beginning of value`.
+    /// The message as Go words it: `invalid character 'b' looking for beginning of value`.
     package var message: String
     package var offset: Int
     package var description: String { message }
@@ -32,7 +32,7 @@ extension JSON {
         return try parse(bytes, duplicates: &duplicates)
     }
 
-    /// Also gives the paths of members that occur twice (the last one counts): `data.a`, `spec.containers[0].name`.
+    /// Parses JSON and reports the paths of duplicate members: `data.a`, `spec.containers[0].name`.
     package static func parse(_ bytes: [UInt8], duplicates: inout [String]) throws(JSONError) -> JSON {
         var found: [String] = []
         let result = bytes.withUnsafeBytes { buffer -> Result<JSON, JSONError> in
@@ -104,7 +104,7 @@ struct JSONParser: ~Copyable {
     private let count: Int
     private var at = 0
     private var depth = 0
-    /// The offsets of keys that their object had already, at most `duplicatesMax`.
+    /// The offsets of duplicate keys, at most `duplicatesMax` of them.
     private(set) var duplicates: [Int] = []
     static let duplicatesMax = 100
     /// Members and elements of the containers that are open; each container takes its own when it closes, in one exact
@@ -132,7 +132,7 @@ struct JSONParser: ~Copyable {
         return value
     }
 
-    /// The first value of a text that may have more; `end`: the place behind it.
+    /// Parses the first value of the input, which may contain more. `end` is the offset after that value.
     mutating func first() throws(JSONError) -> (value: JSON, end: Int) {
         skipSpace()
         let value = try value()
@@ -196,7 +196,7 @@ struct JSONParser: ~Copyable {
         members.append(JSONObject.Member(key: key, value: value))
     }
 
-    /// One member for each name; those that came again are noted.
+    /// Merges members with the same key, and records the duplicates.
     private mutating func uniqued(_ members: [JSONObject.Member], _ keyBase: Int) -> [JSONObject.Member] {
         guard Set(members.lazy.map(\.key)).count < members.count else { return members }
         var places: [String: Int] = [:]
@@ -206,8 +206,8 @@ struct JSONParser: ~Copyable {
         return Self.joined([members])
     }
 
-    /// The members of objects that stand under one name: values of one key are decoded in turn. Each member is looked
-    /// at once a level, however often its name comes.
+    /// Merges objects into one; the values of a repeated key are combined by `decoded`. Each member is visited once per
+    /// level, however often its key repeats.
     private static func joined(_ objects: [[JSONObject.Member]]) -> [JSONObject.Member] {
         var places: [String: Int] = [:]
         var groups: [(key: String, values: [JSON])] = []
@@ -222,8 +222,8 @@ struct JSONParser: ~Copyable {
         return groups.map { JSONObject.Member(key: $0.key, value: decoded($0.values)) }
     }
 
-    /// The result of several values of one name: objects that follow each other are decoded into one, everything else
-    /// replaces the value before it.
+    /// Combines the values of a repeated key: consecutive objects are merged, and any other value replaces those before
+    /// it.
     private static func decoded(_ values: [JSON]) -> JSON {
         var objects: [[JSONObject.Member]] = []
         for value in values.reversed() {
@@ -234,8 +234,8 @@ struct JSONParser: ~Copyable {
         return .object(JSONObject(uniqueMembers: joined(objects.reversed())))
     }
 
-    /// Compares keys as they stand in the text; an escape may hide an equal key, so that one is looked at closely by
-    /// `uniqued`.
+    /// Whether the object may have duplicate keys, by comparing their raw bytes. With escaped keys or more than 32 keys
+    /// it returns true, and leaves the decision to `uniqued`.
     private func hasDuplicates(from base: Int) -> Bool {
         let spans = keySpans[base...]
         if spans.count > 32 || spans.contains(where: \.isEscaped) { return true }
@@ -374,7 +374,7 @@ extension JSONParser {
         at += 1
     }
 
-    /// After `\u`; a lone surrogate becomes U+FFFD, as in Go.
+    /// Reads the digits after `\u`. A lone surrogate becomes U+FFFD, as in Go.
     private mutating func unicodeEscape(into buffer: inout [UInt8]) throws(JSONError) {
         var code = try fourHexDigits()
         if (0xD800..<0xDC00).contains(code), at + 1 < count, bytes[at] == UInt8(ascii: "\\"),
@@ -441,7 +441,7 @@ extension JSONParser {
         return .double(value)
     }
 
-    /// Reads what follows the whole part; true when nothing does.
+    /// Reads a number's fraction and exponent. Returns true if it has neither.
     private mutating func fraction() throws(JSONError) -> Bool {
         var isWhole = true
         if at < count, bytes[at] == UInt8(ascii: ".") {

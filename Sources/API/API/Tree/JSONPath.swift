@@ -1,19 +1,21 @@
-// Paths of printer columns: `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`, `.metadata.labels['a/b']`.
-// Read once when a definition comes. A path into something absent finds nothing.
+// The JSONPath subset of printer columns: `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`,
+// `.metadata.labels['a/b']`. Each path is parsed once, when its CRD is loaded. A path into an absent value finds
+// nothing.
 
 package struct JSONPath: Sendable, Hashable {
     private enum Step: Sendable, Hashable {
         case name(String)
         case index(Int)
         case all
-        /// Elements whose member at a path equals (or does not equal) a value; nil: it is there.
+        /// Selects the elements whose member at a path equals (or does not equal) a value. Without a value, the member
+        /// only has to exist.
         case filter([String], JSON?, isEqual: Bool)
     }
 
     private static let stepsMax = 64
     private var steps: [Step] = []
 
-    /// Nil when the text is no path that is understood.
+    /// Parses a path; nil if it is invalid or unsupported.
     package init?(_ text: String) {
         var rest = text[...]
         while let first = rest.first {
@@ -37,7 +39,7 @@ package struct JSONPath: Sendable, Hashable {
         }
     }
 
-    /// Up to the next separator that no backslash precedes.
+    /// Reads a member name, up to the next unescaped separator.
     private static func name(_ rest: inout Substring) -> String {
         var name = ""
         while let next = rest.first, next != ".", next != "[" {

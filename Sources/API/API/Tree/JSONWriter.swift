@@ -1,5 +1,5 @@
-// Tree → JSON text, as compact as Go's encoder writes it: `<`, `>`, `&`, U+2028 and U+2029 are escaped too, members
-// keep their order. The hot path of every answer that is not served from stored bytes.
+// Serializes a tree as compact JSON, like Go's encoder: `<`, `>`, `&`, U+2028 and U+2029 are escaped too. Members keep
+// their order. This is the hot path of every response that is not served from stored bytes.
 
 extension JSON {
     /// Appends the text of this value.
@@ -79,7 +79,7 @@ package enum JSONWriter {
         }
     }
 
-    /// As Go writes float64: plain digits below 1e21, an exponent without padding beyond.
+    /// Writes a number as Go writes a float64: plain digits below 1e21, and above that an exponent without padding.
     static func write(_ value: Double, into out: inout [UInt8]) {
         guard value.isFinite else {
             out.append(contentsOf: StaticBytes.null)

@@ -1,18 +1,19 @@
-// The members of an object while it is changed key by key: few are compared, many are hashed, so that the whole costs
-// in proportion to their number, whatever the keys are. Members keep their order. A value; read it with `object`.
+// A builder that changes an object key by key. It searches a small object linearly and indexes a large one, so the
+// total cost is linear in the number of members, whatever the keys are. Members keep their order. `object` is the
+// result.
 
 package struct MemberTable {
-    /// Up to this many members comparing costs less than hashing.
+    /// Up to this many members, a linear search is cheaper than hashing.
     static let comparedMax = 16
-    /// So many searches go through a large object before it is indexed: a patch of one label needs no index.
+    /// The number of linear searches before a large object is indexed, so that a patch of one label needs no index.
     static let searchesMax = 8
 
     private var members: [JSONObject.Member]
-    /// Key to place; in use once `isIndexed`.
+    /// The position of each key; valid once `isIndexed` is set.
     private var places: [String: Int] = [:]
     private var isIndexed = false
     private var searches = 0
-    /// Places whose member was removed after indexing.
+    /// The positions of members that were removed after indexing.
     private var gaps: Set<Int> = []
 
     package init(_ object: JSONObject = JSONObject()) { members = object.members }
@@ -70,7 +71,7 @@ package struct MemberTable {
     }
 }
 
-/// Values of a list by what they are compared with: few are compared, many are hashed.
+/// Finds the position of a value in a list: by linear search in a short list, by hashing in a long one.
 package struct ValuePlaces {
     private var values: [JSON]
     private var places: [JSON: Int] = [:]
@@ -84,7 +85,7 @@ package struct ValuePlaces {
         for (place, value) in values.enumerated() where places[value] == nil { places[value] = place }
     }
 
-    /// The first place of an equal value.
+    /// The position of the first equal value.
     package func first(_ value: JSON) -> Int? { isIndexed ? places[value] : values.firstIndex(of: value) }
 
     package func contains(_ value: JSON) -> Bool { first(value) != nil }

@@ -1,7 +1,7 @@
 // Base64 (RFC 4648 §4) of byte fields: strict, with padding; line breaks are skipped, as Go does.
 import System
 
-/// Where a text stops being base64.
+/// The offset at which the input is invalid base64.
 package struct Base64Error: Error, Sendable, Hashable {
     package var offset: Int
 
@@ -11,7 +11,7 @@ package struct Base64Error: Error, Sendable, Hashable {
 package enum Base64 {
     package static func encode(_ bytes: some Sequence<UInt8>) -> String { Base64Alphabet.standard.encode(bytes) }
 
-    /// The bytes of a field; nil when it is no base64.
+    /// Decodes base64; nil if it is invalid.
     package static func bytes(_ text: String) -> [UInt8]? {
         do { return try decode(text) } catch { return nil }
     }
@@ -22,7 +22,7 @@ package enum Base64 {
         var buffer: UInt32 = 0
         var digits = 0
         var padding = 0
-        // Where the last group of four begins: a text that ends within it is wrong there.
+        // The offset of the last group of four digits. If the input ends inside it, the error is reported there.
         var group = 0
         for (offset, byte) in text.utf8.enumerated() {
             if (digits + padding) % 4 == 0 { group = offset }

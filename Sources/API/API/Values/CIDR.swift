@@ -1,4 +1,4 @@
-// Ranges of IP addresses as objects and flags carry them. Pure.
+// IP address ranges, as they appear in objects and flags. Pure.
 
 /// An address range, `10.96.0.0/16`.
 package struct CIDR: Sendable, Hashable {
@@ -6,14 +6,14 @@ package struct CIDR: Sendable, Hashable {
     package let address: IPAddress
     private let length: UInt8
 
-    /// The range that an address is in. A prefix that is longer than the address, as without one, means the address
-    /// alone.
+    /// The range with this prefix length that contains `address`. The length is clamped, so by default the range is the
+    /// single address.
     package init(_ address: IPAddress, clamping prefix: Int = .max) {
         length = UInt8(min(max(0, prefix), address.family.bits))
         self.address = address.masked(Int(length))
     }
 
-    /// nil when the prefix is longer than the address.
+    /// The range with this prefix length that contains `address`; nil if the length is invalid for its family.
     package init?(_ address: IPAddress, prefix: Int) {
         guard (0...address.family.bits).contains(prefix) else { return nil }
         self.init(address, clamping: prefix)
@@ -21,8 +21,8 @@ package struct CIDR: Sendable, Hashable {
 
     package init?(_ text: String) { self.init(text[...]) }
 
-    /// Host bits may be set. An IPv4 address in IPv6's form is refused: its prefix would count the bits of the other
-    /// family.
+    /// Parses a range; host bits may be set. An IPv4-mapped IPv6 address is rejected, because its prefix length would
+    /// count IPv6 bits.
     package init?(_ text: Substring) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(parts[0]),
@@ -32,13 +32,13 @@ package struct CIDR: Sendable, Hashable {
         self.init(address, prefix: prefix)
     }
 
-    /// Reads `10.96.0.0/16,fd00::/112`: nil when one of them is no range.
+    /// Parses a list such as `10.96.0.0/16,fd00::/112`; nil if any range is invalid.
     package static func list(_ text: String) -> [CIDR]? {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false).map { CIDR($0) }
         return parts.contains(nil) ? nil : parts.compactMap(\.self)
     }
 
-    /// The bits that all its addresses share.
+    /// The prefix length.
     package var prefix: Int { Int(length) }
     package var isV4: Bool { address.isV4 }
     package var family: IPFamily { address.family }

@@ -1,8 +1,8 @@
-// How this machine's clock differs from that of a server, by the Date header of the server's answer (RFC 9110 §5.6.7).
-// Certificates are valid from a certain time on: with a clock that is behind, no connection is made. Pure.
+// Compares this machine's clock with the Date header of a server's response (RFC 9110 §5.6.7). A clock that is behind
+// makes connections fail, because new certificates appear not to be valid yet. Pure.
 
 package struct ClockDifference: Hashable, Sendable {
-    /// Smaller ones cause no trouble.
+    /// The largest difference that is tolerated.
     private static let secondsMax = 60.0
     private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     package static let remedy = "timedatectl set-ntp true"
@@ -10,8 +10,8 @@ package struct ClockDifference: Hashable, Sendable {
     private var here: Double
     private var there: Double
 
-    /// `date`: like `Thu, 24 Dec 2026 20:06:47 GMT`. `now`: this machine's time in seconds since 1970. nil: it is no
-    /// date.
+    /// Parses a `date` such as `Thu, 24 Dec 2026 20:06:47 GMT`; nil if it is invalid. `now` is this machine's time in
+    /// seconds since 1970.
     package init?(date: String, now: Double) {
         let words = date.split(separator: " ")
         guard words.count == 6, let month = Self.months.firstIndex(of: String(words[2])),
@@ -20,7 +20,7 @@ package struct ClockDifference: Hashable, Sendable {
         (here, there) = (now, time)
     }
 
-    /// nil: the clocks agree well enough.
+    /// A message that describes the difference; nil if it is within `secondsMax`.
     package var trouble: String? {
         guard abs(here - there) > Self.secondsMax else { return nil }
         let distance = Timestamp.humanDuration(abs(here - there))

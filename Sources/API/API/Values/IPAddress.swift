@@ -1,10 +1,10 @@
-// IPv4 and IPv6 addresses as objects carry them, held as numbers: a cluster has tens of thousands of them. Strict as
-// upstream is on new objects: no leading zeros in IPv4 octets, no zone. Pure; used by validation, allocation, CEL,
-// proxy, overlay and DNS. Ranges stand in CIDR.swift.
+// IPv4 and IPv6 addresses, stored as numbers because a cluster has tens of thousands of them. Parsing is as strict as
+// upstream's for new objects: no leading zeros in IPv4 octets, no zone. Pure; used by validation, allocation, CEL,
+// proxy, overlay and DNS. Ranges are in CIDR.swift.
 
 /// An IPv4 or IPv6 address.
 package struct IPAddress: Sendable, Hashable {
-    /// The first byte is the highest; an IPv4 address has the lower half of `low`.
+    /// The upper 64 bits of the address. An IPv4 address uses only the lower 32 bits of `low`.
     private let high: UInt64
     private let low: UInt64
     package let isV4: Bool
@@ -18,7 +18,7 @@ package struct IPAddress: Sendable, Hashable {
         self.init(high: UInt64(truncatingIfNeeded: value >> 64), low: UInt64(truncatingIfNeeded: value), isV4: false)
     }
 
-    /// nil when the number is too large for the family.
+    /// The address with this numeric value; nil if the number is too large for the family.
     package init?(_ family: IPFamily, number: UInt128) {
         if family == .v6 {
             self.init(v6: number)
@@ -79,7 +79,7 @@ extension IPAddress: Comparable {
     }
 }
 
-// Reading.
+// Parsing.
 extension IPAddress {
     private init?(text: some Collection<UInt8>) {
         if let number = Self.v4(text) {
@@ -116,7 +116,7 @@ extension IPAddress {
     private static func v6(_ text: some Collection<UInt8>) -> UInt128? {
         let colon = UInt8(ascii: ":")
         var (value, count) = (UInt128(0), 0)
-        // The groups before `::`.
+        // The number of groups before `::`.
         var gap: Int?
         var rest = text[...]
         if rest.first == colon {
@@ -164,7 +164,7 @@ extension IPAddress: CustomStringConvertible {
 
     private var v6Text: String {
         func group(_ at: Int) -> UInt64 { (at < 4 ? high : low) >> UInt64(48 - at % 4 * 16) & 0xffff }
-        // The longest row of zeros; one zero alone is written.
+        // The longest run of zero groups becomes `::`, but a single zero group is written out.
         var zeros = 0..<1
         var start = 0
         for at in 0...8 where at == 8 || group(at) != 0 {

@@ -1,5 +1,5 @@
-// The two families of IP addresses, as `ipFamilies` of Services and `addressType` of EndpointSlices name them, and
-// their ranges with a meaning of their own. Pure.
+// The two IP families, named as in `ipFamilies` of Services and `addressType` of EndpointSlices, and their special
+// address ranges. Pure.
 
 package enum IPFamily: String, Sendable, Hashable, CaseIterable {
     case v4 = "IPv4"
@@ -9,7 +9,7 @@ package enum IPFamily: String, Sendable, Hashable, CaseIterable {
     /// The length of its addresses.
     package var bits: Int { self == .v4 ? 32 : 128 }
 
-    /// The machine itself: no packet with such an address travels.
+    /// The loopback range.
     package var loopback: CIDR { range(v4: 0x7f00_0000, 8, v6: 1, 128) }
     package var linkLocal: CIDR { range(v4: 0xa9fe_0000, 16, v6: 0xfe80 << 112, 10) }
     package var multicast: CIDR { range(v4: 0xe000_0000, 4, v6: 0xff << 120, 8) }

@@ -1,21 +1,21 @@
-// The name of a container image as registries understand it (the grammar of the distribution project): a repository,
-// and a tag or a digest or both. Defaulting asks it for the tag. A text that is no reference stays what the client
-// wrote: validation takes it, and the node's runtime refuses it.
+// Parses container image references with the grammar of the distribution project: a repository, and a tag, a digest or
+// both. Defaulting uses it to find the tag. An invalid reference is stored as the client wrote it: validation accepts
+// it, and the node's runtime rejects it.
 
-/// A container image's name, taken apart.
+/// A parsed image reference.
 package struct ImageReference: Sendable, Hashable {
-    /// With the registry: `docker.io/library/nginx`.
+    /// The repository including its registry: `docker.io/library/nginx`.
     package let repository: String
-    /// "" when the text names none.
+    /// The tag; empty if the reference has none.
     package let tag: String
-    /// `sha256:...`; "" when the text names none.
+    /// The digest (`sha256:...`); empty if the reference has none.
     package let digest: String
 
     private static let defaultRegistry = "docker.io"
     private static let pathLengthMax = 255
     private static let tagLengthMax = 128
 
-    /// nil when the text is no reference.
+    /// Parses a reference; nil if it is invalid.
     package init?(_ text: String) {
         // 64 hexadecimal digits are the identifier of an image and not its name.
         if text.utf8.count == 64 && text.utf8.allSatisfy(Self.isLowerHex) { return nil }

@@ -1,13 +1,13 @@
-// Sets of a job's completion indexes as its status writes them: `1,3-5,7`. Kept as ordered ranges, so that a job with
-// 100,000 indexes that succeed in order costs one. Pure; unreadable parts are left out.
+// Sets of a Job's completion indexes, in the notation of its status: `1,3-5,7`. They are stored as ordered ranges, so
+// 100,000 consecutive indexes take one range. Pure; malformed intervals are skipped.
 
 package struct IndexIntervals: Sendable, Hashable {
-    /// Ascending; neighbours never touch.
+    /// The ranges in ascending order. They neither overlap nor touch.
     package private(set) var ranges: [ClosedRange<Int64>] = []
 
     package init() {}
 
-    /// Indexes at or above `completions` do not count.
+    /// Parses the notation of the status. Indexes at or above `completions` are ignored.
     package init(_ text: String, below completions: Int64) {
         for part in text.split(separator: ",") {
             let ends = part.split(separator: "-", omittingEmptySubsequences: false).map { Int64($0) }
@@ -19,7 +19,7 @@ package struct IndexIntervals: Sendable, Hashable {
         }
     }
 
-    /// `indexes` may stand in any order and repeat.
+    /// `indexes` may be in any order and contain duplicates.
     package init(_ indexes: some Sequence<Int64>) {
         for index in indexes.sorted() { append(index, index) }
     }
@@ -56,7 +56,7 @@ package struct IndexIntervals: Sendable, Hashable {
         return result
     }
 
-    /// How many indexes both have.
+    /// The number of indexes that are in both sets.
     package func common(with other: IndexIntervals) -> Int64 {
         var count: Int64 = 0
         var (left, right) = (ranges[...], other.ranges[...])
@@ -83,7 +83,7 @@ package struct IndexIntervals: Sendable, Hashable {
         return found
     }
 
-    /// As the status writes it.
+    /// The set in the notation of a Job's status.
     package var text: String {
         ranges.map { range in
             let (first, last) = (range.lowerBound, range.upperBound)
@@ -93,7 +93,7 @@ package struct IndexIntervals: Sendable, Hashable {
 }
 
 extension IndexIntervals {
-    /// The lowest index that both have.
+    /// The lowest index that is in both sets.
     package func firstCommon(with other: IndexIntervals) -> Int64? {
         var (left, right) = (ranges[...], other.ranges[...])
         while let one = left.first, let two = right.first {

@@ -1,5 +1,6 @@
-// SHA-256 (FIPS 180-4) for names that other programs compute in the same way: of VolumeAttachments, and of directories
-// of volumes. This module depends on no cryptographic library. It must never serve for secrets or signatures.
+// SHA-256 (FIPS 180-4) for names that other programs compute in the same way: those of VolumeAttachments and of volume
+// directories. It exists because this module depends on no cryptographic library. It must never be used for secrets or
+// signatures.
 
 package enum NameHash {
     private static let start: [UInt32] = [

@@ -1,7 +1,7 @@
-// Checks of texts that stand in a few fields only, with upstream's messages. Pure.
+// Checks of string formats that only a few fields use, with upstream's messages. Pure.
 
 extension Names {
-    /// Names of HTTP headers in probes and hooks.
+    /// Checks the name of an HTTP header in a probe or hook.
     package static func httpHeader(_ name: String) -> [String] {
         let isGood = !name.isEmpty && name.utf8.allSatisfy { $0.isAlphanumeric || $0 == UInt8(ascii: "-") }
         let message =
@@ -10,7 +10,7 @@ extension Names {
         return isGood ? [] : [message]
     }
 
-    /// A search domain of a resolver: as a DNS subdomain, with underscores.
+    /// Checks a resolver's search domain: a DNS subdomain that may also contain underscores.
     package static func searchDomain(_ name: String) -> [String] {
         var problems: [String] = []
         if name.utf8.count > subdomainLengthMax {
@@ -33,7 +33,7 @@ extension Names {
         return isEdge(first) && isEdge(last) && rest.allSatisfy { isEdge($0) || "-_".utf8.contains($0) }
     }
 
-    /// An address in a field that has existed for long: upstream's messages about forms that it no longer accepts.
+    /// Checks an IP address in a legacy field. Forms that upstream once accepted get its specific messages.
     package static func address(_ text: String) -> [String] {
         if let address = IPAddress(text) {
             let isMapped = address.isV4 && text.utf8.contains(UInt8(ascii: ":"))

@@ -1,7 +1,7 @@
 // Checks of names, labels, keys and ports, with upstream's messages. Pure; written without regular expressions, since
 // they run on every write. They never change a name.
 
-/// Each check returns upstream's messages; none when the name is good.
+/// Each check returns upstream's error messages, or an empty list if the name is valid.
 package enum Names {
     package static let subdomainLengthMax = 253
     package static let labelLengthMax = 63
@@ -28,7 +28,7 @@ package enum Names {
         return problems
     }
 
-    /// DNS-1035: begins with a letter.
+    /// Checks a DNS-1035 label, which must begin with a letter.
     package static func dns1035Label(_ name: String) -> [String] {
         var problems: [String] = []
         if name.utf8.count > labelLengthMax { problems.append(tooLong(labelLengthMax)) }
@@ -96,7 +96,7 @@ package enum Names {
         return problems
     }
 
-    /// Names that only must fit a URL path (RBAC objects and others).
+    /// Checks a name that only has to be a valid URL path segment (RBAC objects and others).
     package static func pathSegment(_ name: String) -> [String] {
         if name == "." || name == ".." { return ["may not be '\(name)'"] }
         return ["/", "%"].filter { name.contains($0) }.map { "may not contain '\($0)'" }

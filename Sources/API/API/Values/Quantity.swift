@@ -1,13 +1,13 @@
-// Amounts of resources as objects carry them (`500m`, `1Gi`, `2e3`): exact to 1e-9, compared and added without floating
-// point. The canonical text is upstream's: largest suffix without a fraction, in the family of suffixes that the writer
-// used. Hostile text never overflows: beyond ±(2^63 - 1) it saturates, as upstream does.
+// Resource quantities (`500m`, `1Gi`, `2e3`), exact to 1e-9, compared and added without floating point. The canonical
+// form is upstream's: the largest suffix that needs no fraction, from the suffix family of the input. Values never
+// overflow: they saturate at ±(2^63 - 1), as upstream's do.
 
 /// A quantity.
 package struct Quantity: Sendable {
     /// The family of suffixes.
     package enum Format: Sendable, Hashable { case decimal, binary, exponent }
 
-    /// Billionths.
+    /// The amount in billionths.
     package private(set) var nano: Int128
     package private(set) var format: Format
 
@@ -30,7 +30,7 @@ package struct Quantity: Sendable {
         self.format = format
     }
 
-    /// nil when the text is no quantity.
+    /// Parses a quantity; nil if it is invalid.
     package init?(_ text: String) {
         do throws(QuantityError) { self = try Quantity(parsing: text) } catch { return nil }
     }
@@ -45,15 +45,15 @@ package struct Quantity: Sendable {
         }
     }
 
-    /// Rounded up to a whole number.
+    /// The amount, rounded up to an integer.
     package var value: Int64 { Int64(clamping: ceiling(1_000_000_000)) }
-    /// Thousandths, rounded up.
+    /// The amount in thousandths, rounded up.
     package var milliValue: Int64 { Int64(clamping: ceiling(1_000_000)) }
     /// The nearest double.
     package var double: Double { Double(nano) / 1e9 }
     package var isZero: Bool { nano == 0 }
     package var isNegative: Bool { nano < 0 }
-    /// Without anything finer than a thousandth, rounded up (what defaulting does to resource lists).
+    /// The quantity rounded up to thousandths, as defaulting does in resource lists.
     package var roundedUpToMilli: Quantity { Quantity(nano: ceiling(1_000_000) * 1_000_000, format: format) }
     package var isWhole: Bool { nano % 1_000_000_000 == 0 }
 
@@ -78,14 +78,14 @@ extension Quantity: Hashable, Comparable {
     package func hash(into hasher: inout Hasher) { hasher.combine(nano) }
 }
 
-/// Why a text is no quantity, in upstream's words.
+/// The parse errors of a quantity, with upstream's messages.
 package enum QuantityError: String, Error, Sendable {
     case format = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
     case suffix = "unable to parse quantity's suffix"
     case numeric = "unable to parse numeric part of quantity"
 }
 
-// Reading.
+// Parsing.
 extension Quantity {
     package init(parsing text: String) throws(QuantityError) {
         let bytes = Array(text.utf8)
@@ -197,7 +197,7 @@ extension Quantity {
     }
 }
 
-// Writing.
+// Formatting.
 extension Quantity {
     /// The canonical text.
     package var text: String {

@@ -1,4 +1,5 @@
-// Resources of batch jobs, stateful sets, disruption budgets and autoscalers, and what their controllers touch.
+// Names of the resources of Jobs, StatefulSets, disruption budgets and autoscalers, and of others that their
+// controllers use.
 
 extension GroupVersionResource {
     package static let jobs = Self("batch", "v1", "jobs")

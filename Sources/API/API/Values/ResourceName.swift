@@ -1,6 +1,6 @@
 // The names by which a kind and its resource are addressed.
 
-/// A resource as it stands in a URL: `apps/v1 deployments`. The core group is "".
+/// A resource as it appears in a URL: `apps/v1 deployments`. The core group is "".
 package struct GroupVersionResource: Hashable, Sendable, CustomStringConvertible {
     package var group: String
     package var version: String
@@ -29,7 +29,7 @@ package struct GroupVersionResource: Hashable, Sendable, CustomStringConvertible
     }
 }
 
-/// A kind as it stands in an object: `apps/v1 Deployment`.
+/// A kind as it appears in an object: `apps/v1 Deployment`.
 package struct GroupVersionKind: Hashable, Sendable, CustomStringConvertible {
     package var group: String
     package var version: String

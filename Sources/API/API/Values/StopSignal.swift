@@ -1,5 +1,5 @@
-// The signals that may end a container (`lifecycle.stopSignal`), in the order in which the container runtime's
-// interface numbers them from 1 on.
+// The signals that may stop a container (`lifecycle.stopSignal`), in the order in which CRI numbers them, starting at
+// 1.
 
 package enum StopSignal {
     package static let names: [String] = {
@@ -17,7 +17,7 @@ package enum StopSignal {
 
     package static func number(_ name: String) -> Int32? { names.firstIndex(of: name).map { Int32($0 + 1) } }
 
-    /// nil for 0, which a runtime sends that does not know the field.
+    /// The name of a CRI signal number; nil if it is unknown or 0, which a runtime without this field sends.
     package static func name(_ number: Int64) -> String? {
         number > 0 && number <= names.count ? names[Int(number) - 1] : nil
     }

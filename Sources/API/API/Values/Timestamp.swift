@@ -1,22 +1,22 @@
-// Times as objects carry them: RFC 3339 in UTC, with seconds or (leases, events) microseconds. Values are seconds since
-// 1970. Only `nowSeconds` reads a clock; cores get the time as an argument. Hostile text never traps.
+// Timestamps in objects: RFC 3339 in UTC, with seconds or (in leases and events) microseconds. Values are seconds since
+// 1970. Only `nowSeconds` reads a clock; pure code gets the time as an argument. Malformed input never traps.
 import System
 
 /// Conversion between seconds since 1970 and the text of an object's time fields.
 package enum Timestamp {
-    /// `2020-01-01T00:00:00Z`.
+    /// Formats a time as `2020-01-01T00:00:00Z`.
     package static func text(_ seconds: Double) -> String {
         let (whole, _) = split(seconds)
         return date(whole) + "Z"
     }
 
-    /// `2020-01-01T00:00:00.000000Z`.
+    /// Formats a time as `2020-01-01T00:00:00.000000Z`.
     package static func microText(_ seconds: Double) -> String {
         let (whole, micro) = split(seconds)
         return "\(date(whole)).\(padded(micro, 6))Z"
     }
 
-    /// Seconds since 1970; nil when the text is no RFC 3339 time.
+    /// Parses an RFC 3339 time into seconds since 1970; nil if it is invalid.
     package static func parse(_ text: String) -> Double? {
         guard let parts = parts(text) else { return nil }
         return Double(parts.seconds) + Double(parts.nanoseconds) / 1e9
@@ -24,10 +24,10 @@ package enum Timestamp {
 
     package static func parseSeconds(_ text: String) -> Double? { parse(text) }
 
-    /// The machine's wall clock in seconds since 1970, for shells only.
+    /// The machine's wall clock in seconds since 1970. Pure code must not call it.
     package static func nowSeconds() -> Double { Double(Clock.now()) / 1e9 }
 
-    /// Exact: whole seconds since 1970 and nanoseconds.
+    /// Parses a time without rounding, into whole seconds since 1970 and nanoseconds.
     package static func parts(_ text: String) -> (seconds: Int64, nanoseconds: Int64)? {
         var text = text
         return text.withUTF8 { parts(utf8: $0) }
@@ -80,7 +80,7 @@ package enum Timestamp {
         return at > start ? value : nil
     }
 
-    /// Seconds east of Greenwich.
+    /// Parses the zone suffix into seconds east of UTC.
     private static func zone(_ bytes: UnsafeBufferPointer<UInt8>, _ at: Int) -> Int64? {
         guard at < bytes.count else { return nil }
         if bytes[at] | 0x20 == 0x7A { return at == bytes.count - 1 ? 0 : nil }
@@ -103,7 +103,7 @@ extension Timestamp {
         }
     }
 
-    /// Days from 1970-01-01; years begin in March inside.
+    /// The number of days since 1970-01-01. The calculation uses years that begin in March.
     package static func days(_ year: Int64, _ month: Int64, _ day: Int64) -> Int64 {
         let shifted = month <= 2 ? year - 1 : year
         let era = (shifted >= 0 ? shifted : shifted - 399) / 400
@@ -124,7 +124,7 @@ extension Timestamp {
         return (yearOfEra + era * 400 + (month <= 2 ? 1 : 0), month, dayOfYear - (153 * monthFromMarch + 2) / 5 + 1)
     }
 
-    /// 0 is Sunday; `days` since 1970.
+    /// The weekday of a day that is counted from 1970-01-01; 0 is Sunday.
     package static func weekday(_ days: Int64) -> Int64 { ((days + 4) % 7 + 7) % 7 }
 
     private static func date(_ seconds: Int64) -> String {
@@ -165,7 +165,7 @@ extension Timestamp {
         small == 0 ? "\(large)\(largeUnit)" : "\(large)\(largeUnit)\(small)\(smallUnit)"
     }
 
-    /// Age of an RFC 3339 text; `<unknown>` when it is absent or no time.
+    /// The age of an RFC 3339 time; `<unknown>` if it is absent or invalid.
     package static func age(_ text: String?, now: Double) -> String {
         guard let text, let then = parse(text) else { return "<unknown>" }
         return humanDuration(now - then)

@@ -15,8 +15,9 @@ struct HealthChecks: Sendable {
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     let results = HealthResults()
-    /// Older load balancers do not know `LeaderHeader`, and close their connections when they see `retry-after`. So
-    /// that header is sent only after this master has asked its clients to reconnect.
+    /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
+    /// balancers ignore `LeaderHeader` and close their connections when they see `retry-after`. The delay gives
+    /// `ClientDismissal` time to ask the clients to reconnect first.
     private static let leaveAfter = Duration.seconds(3)
 
     static let live = ["ping", "log", "etcd"]

@@ -206,7 +206,7 @@ extension ResourceStore {
                 eventLease.forget()
                 throw StoreRefusal.status(error)
             case .held:
-                // Other writes in flight are using the same quota.
+                // The write depends on another write to this namespace's quota that is still in flight.
                 await quotas.wait(charge.namespace)
                 return nil
             case .refused(let error):

@@ -47,16 +47,17 @@ package struct HTTPServerConfiguration: Sendable {
     package var headerTimeout: TimeAmount = .seconds(30)
     /// A request body that is not complete after this is answered with 408 and closed.
     package var bodyTimeout: TimeAmount = .seconds(60)
-    /// Bytes of all request bodies that are held until they are answered; beyond it a request gets 429. Clients share
-    /// it fairly.
+    /// The limit on the total size of request bodies in memory; a request that would exceed it gets 429. Each client
+    /// gets a fair share.
     package var bodyBytesMax = 64 << 20
-    /// The same for clients that the service has not admitted yet.
+    /// A separate limit for the bodies that arrive before `HTTPService.admit` has identified their client.
     package var unknownBodyBytesMax = 4 << 20
     /// A client that reads nothing of its answer for this long is disconnected.
     package var writeTimeout: TimeAmount = .seconds(60)
     /// Concurrent HTTP/2 streams of one connection.
     package var streamsMax = 1000
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     package var connectionsMax = 10_000
     /// HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds: Go clients send many.
     package var controlFramesMax = 100_000
