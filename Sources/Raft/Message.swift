@@ -81,7 +81,7 @@ package struct SnapshotMetadata: Hashable, Sendable {
 }
 
 extension Message {
-    /// Only leaders send these messages.
+    /// Whether this is a message that only leaders send.
     var claimsToLead: Bool {
         switch body {
         case .append, .heartbeat, .commit, .installSnapshot, .timeoutNow: true

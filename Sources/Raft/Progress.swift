@@ -25,7 +25,7 @@ struct Progress: Sendable {
     var round: UInt64 = 0
     /// The follower promised neither to campaign nor to vote for another peer before the leader's clock shows this.
     var promisedUntil = Int64.min
-    /// The commit index it was last told.
+    /// The commit index that was last sent to this peer.
     var commitSent = LogIndex.zero
     /// Its acknowledgements do not count: its log was damaged.
     var isAmnesiac = false

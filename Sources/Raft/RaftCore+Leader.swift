@@ -2,7 +2,8 @@
 // `takeReady`, so that everything queued since the last one goes out as one batch.
 
 extension RaftCore {
-    /// Appends commands, all or none. They are committed when they come back in `Ready.committed` with this term.
+    /// Appends all of the commands or none of them. They are committed when they come back in `Ready.committed` with
+    /// this term.
     package mutating func propose(_ proposals: [Proposal]) throws(ProposeRefusal) -> Appended {
         guard isLeader, fault == nil else { throw .notLeader(leader) }
         guard leading.transfer == nil else { throw .transferring }

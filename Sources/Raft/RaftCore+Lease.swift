@@ -80,8 +80,8 @@ extension RaftCore {
         for position in leading.progress.indices { leading.progress[position].promisedUntil = .min }
     }
 
-    /// For a leader: no other peer is elected before its clock shows this. Counts the promises to the current
-    /// configuration: both quorums during a joint phase, no removed members.
+    /// On a leader: the time on its clock before which no other peer can be elected. Counts the promises of the current
+    /// configuration: both quorums during a joint phase, and no removed members.
     package var leaseEnd: Int64? {
         guard settings.leaseReads, case .leader(let state) = role, !state.hasAskedToCampaign,
             commitIndex >= state.termStart

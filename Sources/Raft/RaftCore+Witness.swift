@@ -21,8 +21,8 @@ extension RaftCore {
         return false
     }
 
-    /// At most one witness, beside at least `dataVotersMin` voters with data. No member becomes a witness or stops
-    /// being one.
+    /// Whether `target` has at most one witness, beside at least `dataVotersMin` voters with data, and turns no member
+    /// into a witness or back.
     func placesWitness(_ target: Configuration) -> Bool {
         let current = configuration
         if let old = current.witness, target.contains(old), target.witness != old { return false }

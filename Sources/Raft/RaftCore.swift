@@ -18,11 +18,11 @@ package struct RaftCore: Sendable {
 
     var role = Role.follower(FollowerState())
     var log: Log
-    /// In force from each index on, ascending; never empty.
+    /// The configurations, each with the index from which it applies, in ascending order. Never empty.
     var configurations: [(index: LogIndex, value: Configuration)]
     var generator: SeededGenerator
     var ticks: UInt64 = 0
-    /// The shell's monotonic clock, as last told.
+    /// The shell's monotonic clock, as last reported.
     var clock: Int64?
     /// The clock units for which this peer's promise still holds: neither to campaign nor to vote. After a restart it
     /// assumes that it gave one just before.
@@ -38,13 +38,13 @@ package struct RaftCore: Sendable {
     var hintDelay: Int?
     var hintAttempts = 0
     var voteMark: LogIndex?
-    /// As in `Restored`; false again once it has caught up. The shell stores it until the entries that ended it are
-    /// saved.
+    /// Starts as `Restored.isNewborn`, and becomes false once this peer has caught up. The shell keeps it on disk until
+    /// the entries that ended it are saved.
     package internal(set) var isNewborn: Bool
 
-    /// To be sent at once.
+    /// Messages that can be sent at once.
     var outbox: [Message] = []
-    /// To be sent when everything up to now is durable.
+    /// Messages that must wait until everything up to now is durable.
     var held: [Message] = []
     var saves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)

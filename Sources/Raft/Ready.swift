@@ -69,7 +69,7 @@ package struct Leadership: Hashable, Sendable {
     package var role: Role
     package var term: Term
     package var leader: PeerID?
-    /// Of a leader: the index of its first entry. Its predecessors' writes are all visible once this is applied.
+    /// On a leader: the index of its first entry. Once that is applied, all writes of earlier leaders are visible.
     package var termStart: LogIndex?
 }
 
@@ -154,6 +154,6 @@ package enum ConfigurationRefusal: Error, Hashable, Sendable {
 /// Why leadership was not handed over.
 package enum TransferRefusal: Error, Hashable, Sendable {
     case notLeader(PeerID?)
-    /// Not another voter that is heard from.
+    /// There is no other reachable voter to transfer to.
     case noTarget
 }

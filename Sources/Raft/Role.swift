@@ -34,7 +34,7 @@ struct LeaderState: Sendable {
     var quorumElapsed = 0
     /// Ticks since it leads, with those in which it was stopped.
     var elapsed = 0
-    /// The read round whose confirmation ends the doubt whether this peer still leads; nil: there is none.
+    /// The read round whose confirmation will prove that this peer still leads; nil if that is not in doubt.
     var proof: UInt64?
     var transfer: Transfer?
     var uncommittedBytes: Int
@@ -97,7 +97,7 @@ struct ForwardedReads: Sendable {
         var ids: [ReadID]
     }
     var waiting: [ReadID] = []
-    /// Not answered yet, in order of their contexts.
+    /// The batches that are not answered yet, in order of their contexts.
     var sent: [Batch] = []
     /// Ticks since the last request.
     var silentTicks = 0

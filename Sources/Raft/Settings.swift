@@ -14,13 +14,14 @@ package struct RaftSettings: Hashable, Sendable {
     package var saveStallTicks = 50
     /// Forwarded reads without an answer are asked again, under a fresh context; a late answer is good too.
     package var readRetryTicks = 10
-    /// Of one append message.
+    /// The size limit of one append message.
     package var appendBytesMax = 1 << 20
     package var appendEntriesMax = 4096
-    /// Not yet acknowledged by one follower.
+    /// The limit on the messages that one follower has not yet acknowledged.
     package var inflightMessagesMax = 256
     package var inflightBytesMax = 16 << 20
-    /// Appended by the leader and not committed; one proposal is always taken while there is none.
+    /// The limit on the bytes that the leader has appended but not committed. If there are none, a proposal of any size
+    /// is accepted.
     package var uncommittedBytesMax = 64 << 20
     package var entryBytesMax = 32 << 20
     /// Handed out to apply in one `Ready`.

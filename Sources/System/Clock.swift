@@ -8,7 +8,7 @@ package enum Clock {
     /// Monotonic time: it never jumps and never goes back.
     package static func steady() -> Int64 { read(CLOCK_MONOTONIC) }
 
-    /// Since the machine started. As `steady`, but time in which the machine slept counts.
+    /// The time since the machine booted. Unlike `steady`, it includes time in which the machine was suspended.
     package static func sinceBoot() -> Int64 { read(CLOCK_BOOTTIME) }
 
     /// Whole seconds since 1970, some milliseconds late: the cheapest reading, for the date of each answer.

@@ -3,25 +3,26 @@ import CLinux
 import Glibc
 
 package struct FileStatus: Sendable {
-    /// Of the mode: the bits that say what kind of file it is (`S_IFMT`, which Swift finds in two modules).
+    /// The mask of the file type bits in the mode (`S_IFMT`, which is ambiguous in Swift because two modules define
+    /// it).
     private static let kindBits: UInt32 = 0o170000
     private let found: tern_file_status
 
-    /// Of the file at `path`; of the link itself unless it is followed. nil: there is none.
+    /// The status of the file at `path`, or of a link itself unless `follows`; nil if there is no such file.
     package init?(_ path: String, follows: Bool) {
         var found = tern_file_status()
         guard tern_file_status(path, follows ? 1 : 0, &found) == 0 else { return nil }
         self.found = found
     }
 
-    /// Of an entry of an open directory, or of the link itself.
+    /// The status of an entry of an open directory. Links are not followed.
     init?(_ name: UnsafePointer<CChar>, in directory: Int32) {
         var found = tern_file_status()
         guard tern_file_status_in(directory, name, &found) == 0 else { return nil }
         self.found = found
     }
 
-    /// Of an open file.
+    /// The status of an open file.
     package init?(file: Int32) {
         var found = tern_file_status()
         guard tern_open_file_status(file, &found) == 0 else { return nil }

@@ -147,7 +147,7 @@ package enum Files {
         return names.sorted()
     }
 
-    /// The same for a directory that may be absent: none when it cannot be read.
+    /// The names in a directory; empty if it is missing or cannot be read.
     package static func names(in path: String) -> [String] {
         do throws(FileError) { return try list(path) } catch { return [] }
     }

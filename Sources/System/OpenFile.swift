@@ -9,7 +9,7 @@ package final class OpenFile: Sendable {
     package static let pathOnly: Int32 = 0x20_0000
 
     package let descriptor: Int32
-    /// For messages.
+    /// The file's path, for error messages.
     package let path: String
 
     /// Takes over an open descriptor.
@@ -25,7 +25,7 @@ package final class OpenFile: Sendable {
 
     package var status: FileStatus? { FileStatus(file: descriptor) }
 
-    /// The same file, open for reading; only a regular one.
+    /// Reopens the file for reading. Throws unless it is a regular file.
     package func reading() throws(FileError) -> OpenFile {
         guard status?.isKind(S_IFREG) == true else { throw FileError("read (no regular file)", path, EINVAL) }
         let file = open(pinnedPath, O_RDONLY | O_CLOEXEC)

@@ -26,12 +26,12 @@ extension TenantDirectory {
         return try DirectoryStream(descriptor, path)
     }
 
-    /// Of the entry itself, also if it is a link; nil when there is none.
+    /// The status of an entry, without following a link; nil if there is no such entry.
     package func status(_ name: String) -> FileStatus? {
         Self.isName(name) ? FileStatus(name, in: file.descriptor) : nil
     }
 
-    /// nil: the entry is no link.
+    /// The target of a symbolic link; nil if the entry is not a link.
     package func readLink(_ name: String) -> String? {
         guard Self.isName(name) else { return nil }
         var bytes = [CChar](repeating: 0, count: 4096)
@@ -65,7 +65,7 @@ extension TenantDirectory {
         try create(name, mode: mode, user: user, group: group).append(bytes)
     }
 
-    /// The same without content, open for writing.
+    /// Replaces an entry with an empty file, and returns it open for writing.
     package func create(
         _ name: String, mode: mode_t, user: uid_t? = nil, group: gid_t? = nil
     ) throws(FileError) -> OpenFile {

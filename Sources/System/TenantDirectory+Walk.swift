@@ -8,7 +8,7 @@ package struct TenantEntry {
     fileprivate let name: UnsafePointer<CChar>
     package let status: FileStatus
 
-    /// Without access to its content; nil when it is gone.
+    /// Opens the entry without access to its content (`O_PATH`); nil if it is gone.
     package func open() throws(FileError) -> OpenFile? {
         let file = openat(directory, name, OpenFile.pathOnly | O_NOFOLLOW | O_CLOEXEC)
         guard file >= 0 else {

@@ -45,7 +45,7 @@ struct Tern: AsyncParsableCommand {
         await main(arguments)
     }
 
-    /// For a command that does not exist, the message names the one that was meant.
+    /// Throws for an unknown command, and suggests the one that was probably meant.
     private static func checkName(_ word: String) throws {
         let names = configuration.subcommands.compactMap { $0.configuration.commandName }
         guard !word.isEmpty, !word.hasPrefix("-"), word != "help", !names.contains(word) else { return }

@@ -246,7 +246,7 @@ extension RESTClient {
 }
 
 extension DeleteOptions {
-    /// As a request body.
+    /// The options as the body of a delete request.
     package var tree: JSON {
         var tree: JSON = ["kind": "DeleteOptions", "apiVersion": "v1"]
         if let gracePeriodSeconds { tree["gracePeriodSeconds"] = .int(Int64(gracePeriodSeconds)) }

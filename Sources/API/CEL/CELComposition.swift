@@ -60,7 +60,7 @@ package final class CELVariables: Sendable {
         self.bindings = bindings
     }
 
-    /// nil: the variable does not exist. The cost of a variable counts for the evaluation that reads it first.
+    /// The value of a variable; nil if it does not exist. Its cost is charged to the evaluation that reads it first.
     func value(_ name: String, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         if let found = known.withLock({ $0[name] }) { return try found.get() }
         guard let program = programs[name] else { return nil }

@@ -42,7 +42,7 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// With `Object{...}`, `JSONPatch{...}` and `jsonpatch.escapeKey`, for mutating policies.
+    /// This environment plus `Object{...}`, `JSONPatch{...}` and `jsonpatch.escapeKey`, for mutating policies.
     package func declaringPatches() -> CELEnvironment {
         var changed = self
         changed.hasPatches = true

@@ -15,7 +15,7 @@ package enum Command: Hashable, Sendable {
     case expireLeases([LeaseID])
     case openSession
     case expireSessions([ClientID], idleMilliseconds: Int64)
-    /// Only carries log time.
+    /// A command that only advances log time.
     case tick
     case setMember(Member)
     case removeMember(PeerID)

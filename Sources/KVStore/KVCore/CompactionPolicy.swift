@@ -3,7 +3,7 @@
 
 /// When the leader proposes a compaction.
 package enum CompactionPolicy: Hashable, Sendable {
-    /// Only when a client asks.
+    /// Compacts only when a client asks.
     case never
     /// Removes history of this age, up to one period late (`periodMilliseconds`).
     case age(milliseconds: Int64)

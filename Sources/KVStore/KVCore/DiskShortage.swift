@@ -42,7 +42,7 @@ struct DiskShortage: Sendable {
 }
 
 extension ReplicaCore {
-    /// From the shell: whether little room is left on this member's disk.
+    /// Called by the shell to report whether this member's disk is low on space.
     package mutating func diskRoomChanged(isLow: Bool) {
         shortage.isLow = isLow
         shortage.nextHandOver = max(shortage.nextHandOver, now + DiskShortage.hearMilliseconds)

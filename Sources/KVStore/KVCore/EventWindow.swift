@@ -13,7 +13,8 @@ package struct RevisionEvents: Hashable, Sendable {
     /// Its size, as it counts for the window's limit.
     package var bytes: Int { events.reduce(64) { $0 + $1.bytes } }
 
-    /// The same changes in pieces of about `bytesMax`, in order: a deletion of all keys contains all their values.
+    /// Splits the changes, in order, into pieces of about `bytesMax`. One revision can be large: a deletion of all keys
+    /// contains all their values.
     package func parts(bytesMax: Int) -> [RevisionEvents] {
         guard events.count > 1, bytes > bytesMax else { return [self] }
         var parts: [RevisionEvents] = []

@@ -9,7 +9,7 @@ package struct KVView: Sendable {
     package var allowsCompressedValues = false
     /// Whether all members can read encrypted values.
     package var allowsEncryptedValues = false
-    /// nil: values are read as they are stored.
+    /// Decrypts values when they are read; nil if they are returned as stored.
     package var opener: (any ValueOpener)?
     var tree: OrderedTree
 
@@ -71,7 +71,7 @@ package struct KVView: Sendable {
         return items
     }
 
-    /// With a limit, only that many records and one more are kept while searching.
+    /// The matching records in the requested order. With a limit, the search keeps only that many records plus one.
     private func sorted(_ request: RangeRequest) -> [KeyValue] {
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
         guard limit < tree.count(request.range) else {

@@ -6,7 +6,7 @@
 package struct Lease: Hashable, Sendable {
     package var id: LeaseID
     package var ttlMilliseconds: Int64
-    /// In log time.
+    /// The time at which the lease expires, in log time.
     package var deadline: Int64
     /// The keys that are deleted with it, in order.
     package var keys: Set<Key>

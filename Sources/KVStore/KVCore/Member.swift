@@ -33,7 +33,7 @@ package struct Member: Hashable, Sendable {
 extension StateMachine {
     package static let membersMax = 64
 
-    /// In order of their ids.
+    /// The members, sorted by ID.
     package var sortedMembers: [Member] { members.values.sorted { $0.id < $1.id } }
 
     mutating func set(_ member: Member) -> Outcome {

@@ -27,7 +27,7 @@ package struct FoundingQuestion: Hashable, Sendable {
 
 /// Another member's answer.
 package enum FoundingAnswer: Hashable, Sendable {
-    /// It has no data either.
+    /// The answering member has no data either.
     case nothing(directory: UInt64)
     /// It has data, and founded its cluster together with these directories.
     case founded(Founders)

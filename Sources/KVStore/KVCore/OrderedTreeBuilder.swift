@@ -23,7 +23,7 @@ package struct OrderedTreeBuilder {
         records.reserveCapacity(OrderedTree.widthMax)
     }
 
-    /// nil: the keys were not in order, or one came twice.
+    /// The finished tree; nil if the keys were out of order or one was repeated.
     package mutating func finish() -> OrderedTree? {
         guard isOrdered else { return nil }
         if !records.isEmpty { closeLeaf() }

@@ -17,7 +17,7 @@ extension ByteWriter {
         put(optional: event.previous) { $0.put($1) }
     }
 
-    /// Without its keys: they are found again from the records.
+    /// Encodes a lease without its keys, which are recovered from the records.
     package mutating func put(_ lease: Lease) {
         put(lease.id.rawValue)
         put(lease.ttlMilliseconds)

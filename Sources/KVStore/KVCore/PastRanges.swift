@@ -7,7 +7,7 @@ extension RangeRequest {
 }
 
 extension Txn {
-    /// Cheap: most transactions have none.
+    /// Whether the transaction may read a past revision. This is a cheap first check; most transactions do not.
     package var hasRanges: Bool {
         func isRead(_ op: Op) -> Bool {
             switch op {

@@ -25,7 +25,7 @@ package struct PastView: Sendable {
     /// The last revision that must be handed in; nil when nothing is missing any more.
     package var needsThrough: Revision? { seen < snapshot.window.floor ? snapshot.window.floor : nil }
 
-    /// False: it is not the next revision.
+    /// Adds the changes of the next revision. Returns false if `item` is any other revision.
     package mutating func add(_ item: RevisionEvents) -> Bool {
         guard item.revision == seen.next else { return false }
         seen = item.revision

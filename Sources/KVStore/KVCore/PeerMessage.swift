@@ -48,7 +48,7 @@ package enum PeerMessage: Hashable, Sendable {
     case change(MemberChange)
     /// To the leader: the hash of the sender's state after this entry.
     case stateReport(LogIndex, hash: UInt64)
-    /// From the leader: a majority has this hash.
+    /// From the leader: the state hash that a majority has after this entry.
     case stateVerdict(LogIndex, hash: UInt64)
     /// To the leader: the sender's state is corrupt, and it asks for a snapshot.
     case stateWanted
@@ -59,10 +59,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// To the leader: whether little space is left on the sender's disk. Repeated while it is, and sent once when it is
     /// not any longer.
     case diskLow(Bool)
-    /// From the leader: whether to refuse proposals that make the state grow; repeated in the same way.
+    /// From the leader: whether to refuse proposals that make the state grow. Repeated like `diskLow`.
     case growthRefused(Bool)
-    /// To the leader: whether the sender's own state is wrong. From the leader: all known wrong states. Repeated in the
-    /// same way.
+    /// To the leader: whether the sender's own state is wrong. From the leader: all known wrong states. Repeated like
+    /// `diskLow`.
     case stateTroubles(StateTroubles)
 }
 
@@ -73,7 +73,7 @@ package enum MemberChange: Hashable, Sendable {
     case addWitness(PeerID)
     case promote(PeerID)
     case remove(PeerID)
-    /// nil: to the voter with the longest log.
+    /// Transfers leadership to this peer or, if nil, to the voter with the longest log.
     case transfer(PeerID?)
 }
 

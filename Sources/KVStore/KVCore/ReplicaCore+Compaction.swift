@@ -46,7 +46,8 @@ extension ReplicaCore {
         return holds.reduce(tail) { min($0, $1.index) }
     }
 
-    /// nil: it has caught up, or does not answer any more.
+    /// Advances the hold on the log to the peer's progress. Returns nil once the peer has caught up or has stopped
+    /// making progress.
     private func follow(_ hold: LogHold, has match: LogIndex, _ tail: LogIndex) -> LogHold? {
         var hold = hold
         guard let until = hold.until else { return hold }

@@ -214,7 +214,7 @@ extension ReplicaCore {
         finish(serial, .failure(proposals.pending[serial]?.wasSent == true ? .unknownOutcome : failure))
     }
 
-    /// In messages of a bounded size.
+    /// Forwards proposals to the leader, in messages of a bounded size.
     private mutating func forward(_ serials: [UInt64], to leader: PeerID) {
         var batch: [ForwardedProposal] = []
         var bytes = 0

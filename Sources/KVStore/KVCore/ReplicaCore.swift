@@ -38,7 +38,7 @@ package struct ReplicaOutput: Sendable {
     package var alarms: [StateAlarm] = []
     /// The state is wrong: mark its database as invalid until a snapshot is installed.
     package var condemnsState = false
-    /// To be executed on another thread; `executed` takes the result.
+    /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
     /// The log up to here is no longer needed; removing it may wait.
     package var compactLog: LogIndex?
@@ -84,8 +84,8 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
     package var sessionIdleMilliseconds: Int64 = 3_600_000
-    /// The same while the session table is full. Must exceed `answerMilliseconds`, or sessions with waiting proposals
-    /// could end.
+    /// The idle time after which a session ends while the session table is full. Must exceed `answerMilliseconds`, or
+    /// sessions with waiting proposals could end.
     package var crowdedIdleMilliseconds: Int64 = 60_000
     /// Entries kept behind the durable state for followers that lag.
     package var logTailEntries: UInt64 = 4096
@@ -120,7 +120,7 @@ package struct ReplicaLimits: Hashable, Sendable {
 package struct ChangeCounts: Hashable, Sendable {
     package var puts: UInt64 = 0
     package var deletes: UInt64 = 0
-    /// With more than one change.
+    /// The number of transactions with more than one change.
     package var transactions: UInt64 = 0
     package init() {}
 
@@ -147,7 +147,7 @@ package struct ReplicaCore: Sendable {
     private var lateness: Lateness
     var output = ReplicaOutput()
     var proposals: ProposalTable
-    /// From other peers, to be appended once the shell has reported the time.
+    /// Proposals that other peers forwarded. They are appended once the shell has reported the time.
     var incoming: [(peer: PeerID, list: [ForwardedProposal])] = []
     var reads = ReadTable()
     var duties: LeaderDuties
@@ -167,12 +167,12 @@ package struct ReplicaCore: Sendable {
     /// The index up to which changes were handed to the state database.
     var toldState: LogIndex
     var reported: ActingRole?
-    /// Since when there is no leader, as far as this peer knows; nil while there is one.
+    /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
     /// Members of the first configuration, until the directory has them.
     let initialMembers: [Member]
     var versions: VersionAgreement
-    /// For a witness: the members' addresses as others told them, and the log index of that list.
+    /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var toldMembers: (index: LogIndex, members: [Member])?
     var shortage = DiskShortage()
     var troubles = TroubleReports()

@@ -11,7 +11,7 @@ package struct Signature: Hashable, Sendable {
     private var bits: UInt128
 
     package static let empty = Signature(bits: 0)
-    /// For a value whose terms cannot be read: every search visits it.
+    /// The signature of a value whose terms cannot be read. It matches every search.
     package static let everything = Signature(bits: .max)
 
     package mutating func insert(_ term: some Sequence<UInt8>) {

@@ -98,7 +98,7 @@ package struct SnapshotSink: Sendable {
         }
     }
 
-    /// nil: the head is missing, or its counters are impossible.
+    /// The state that was read; nil if the snapshot's head is missing or its counters are impossible.
     package func finish() -> StateMachine? {
         guard var counters, counters.isPossible else { return nil }
         counters.clusterVersion = clusterVersion

@@ -20,9 +20,9 @@ struct StateAgreement: Sendable {
     static let checkpointsMax = 16
     /// This replica's own.
     private var own: [(index: LogIndex, hash: UInt64)] = []
-    /// As a leader: the hashes of all members, by entry, oldest first.
+    /// On the leader: the state hashes that the members reported, by entry, oldest first.
     private var reports: [(index: LogIndex, hashes: [PeerID: UInt64], isAlarmed: Bool)] = []
-    /// As a leader: no majority agreed after this entry, and none has since.
+    /// On the leader: the entry at which no majority agreed on a hash, if none has agreed since.
     private(set) var undecidedAt: LogIndex?
     /// Since when this replica's state is quarantined, and when it last asked for another one; nil while its own is
     /// good.
@@ -126,7 +126,7 @@ extension ReplicaCore {
             agreement.comparisonAskedAt == .min || now - agreement.comparisonAskedAt >= Self.comparisonAskMilliseconds
         else { return }
         agreement.comparisonAskedAt = now
-        // Remembers the hash, to recognise a majority's verdict on it.
+        // Remembers the hash, to compare it with the majority's when that arrives.
         if agreement.hash(at: state.appliedIndex) == nil { agreement.remember(state.appliedIndex, state.stateHash) }
         output.messages.append(Envelope(to: leader, .stateReport(state.appliedIndex, hash: state.stateHash)))
     }
@@ -155,7 +155,7 @@ extension ReplicaCore {
 
     /// Receives a majority's hash, from the leader or from this replica as the leader.
     mutating func receiveVerdict(_ index: LogIndex, _ hash: UInt64) {
-        // While another state is being installed, a verdict on the old one does not count.
+        // While another state is being installed, a mismatch of the old one does not count.
         guard !isQuarantined, installing == nil, staged == nil, let own = agreement.hash(at: index), own != hash else {
             return
         }

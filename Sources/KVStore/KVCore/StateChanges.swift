@@ -7,7 +7,7 @@ package struct StateChanges: Sendable {
     /// The index that these changes follow on: a database that lacks entries up to it would have a gap.
     package var after = LogIndex.zero
     package var events: [RevisionEvents] = []
-    /// nil: the lease ended.
+    /// The changed leases; `lease` is nil for one that ended.
     package var leases: [(id: LeaseID, lease: Lease?)] = []
     package var sessions: [(client: ClientID, session: Session?)] = []
     package var members: [Member] = []
@@ -105,7 +105,8 @@ extension StateMachine {
         discardChanges()
     }
 
-    /// Only a contiguous run of revisions that ends at the current one is usable.
+    /// Rebuilds the event window from stored history. Only a contiguous run of revisions that ends at the current one
+    /// is used.
     private mutating func restoreWindow(_ history: [RevisionEvents]) {
         var first = history.count
         var expected = revision

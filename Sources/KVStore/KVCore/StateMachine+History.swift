@@ -44,7 +44,7 @@ package struct StoreSnapshot: Sendable {
         return past
     }
 
-    /// nil: the window does not reach so far back.
+    /// A view of a past revision; nil if the event window does not reach back that far.
     func past(_ target: Revision) -> KVView? {
         guard let undone = window.after(target) else { return nil }
         var tree = view.tree

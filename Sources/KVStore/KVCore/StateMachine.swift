@@ -34,7 +34,7 @@ package struct StateMachine: Sendable {
     package internal(set) var stateBytes = 0
     /// The sum of the hashes of all records, updated incrementally.
     var recordsHash: UInt64 = 0
-    /// Of all members.
+    /// The hash of all members.
     var membersHash: UInt64 = 0
     /// The changes that the state database lacks.
     var unsaved = StateChanges()

@@ -29,9 +29,9 @@ package struct StateTroubles: Hashable, Sendable {
 struct TroubleReports: Sendable {
     static let tellMilliseconds: Int64 = 1000
     static let freshMilliseconds = 3 * tellMilliseconds
-    /// As a leader: members that reported their own state as wrong, and until when that holds.
+    /// On the leader: the members that reported their own state as wrong, and when each report expires.
     private var others: [PeerID: Int64] = [:]
-    /// As a follower: the leader's report, and until when that holds.
+    /// On a follower: the leader's latest report.
     private var heard = StateTroubles()
     private var heardUntil = Int64.min
     /// The last report that was sent, and when.

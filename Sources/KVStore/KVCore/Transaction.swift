@@ -34,7 +34,7 @@ package struct KeyRange: Hashable, Sendable {
     package static func only(_ key: Key) -> KeyRange { KeyRange(lower: key, upper: Key(key.bytes + [0])) }
 }
 
-/// Names a lease; 0 = none.
+/// The ID of a lease; 0 means no lease.
 package struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: Int64
     package init(rawValue: Int64) { self.rawValue = rawValue }
@@ -149,7 +149,7 @@ package struct RangeRequest: Hashable, Sendable {
     package enum SortTarget: UInt8, Sendable { case key, version, createRevision, modRevision, value }
     package enum SortOrder: UInt8, Sendable { case none, ascending, descending }
     package var range: KeyRange
-    /// At most so many; 0 = all.
+    /// The maximum number of records; 0 for no limit.
     package var limit: Int64
     /// nil = now.
     package var revision: Revision?
@@ -157,7 +157,7 @@ package struct RangeRequest: Hashable, Sendable {
     package var sortOrder: SortOrder
     package var keysOnly: Bool
     package var countOnly: Bool
-    /// Bounds on revisions; nil = none.
+    /// Filters on the records' revisions; nil for no filter.
     package var modRevisions: ClosedRange<Int64>?
     package var createRevisions: ClosedRange<Int64>?
 

@@ -13,7 +13,8 @@ enum TxnShape {
         return nil
     }
 
-    /// At most one operation that writes at most once, as in nearly every transaction: no key can be written twice.
+    /// Whether the branch is empty or a single plain operation, as in nearly every transaction. It then cannot write a
+    /// key twice.
     private static func isAlone(_ branch: [Op]) -> Bool {
         guard branch.count <= 1 else { return false }
         if case .txn? = branch.first { return false }
@@ -41,7 +42,7 @@ enum TxnShape {
         func deletes(_ key: Key) -> Bool { deletes.contains { $0.contains(key) } }
     }
 
-    /// nil: some key is written twice.
+    /// The keys that the operations write; nil if a key is written twice.
     private static func writes(of ops: [Op]) -> Writes? {
         var all = Writes()
         for case .delete(let range, _) in ops { all.deletes.append(range) }

@@ -63,7 +63,7 @@ package struct WatchHub: Sendable {
         var cancelled = 0
     }
     private var watches: [WatchID: Watch] = [:]
-    /// The revision that `progress` last told.
+    /// The revision that `progress` last reported.
     private var told = Revision.zero
 
     package init() {}

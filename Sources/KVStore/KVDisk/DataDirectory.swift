@@ -63,7 +63,7 @@ package final class DataDirectory: Sendable {
     private var newbornPath: String { path + "/newborn" }
     var isNewborn: Bool { access(newbornPath, F_OK) == 0 }
 
-    /// To be called before the log has any entry.
+    /// Marks the directory as that of a new member. Must be called before the log has any entry.
     func markNewborn() throws(DiskError) {
         let descriptor = open(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newbornPath) }

@@ -16,7 +16,7 @@ package struct LogMark: Hashable, Sendable {
 extension LogMark {
     package static let bytes = 48
 
-    /// nil: torn, altered, or never written.
+    /// Decodes a mark; nil if it is torn, altered or was never written.
     package init?(decoding bytes: [UInt8]) {
         guard bytes.count == Self.bytes else { return nil }
         var reader = ByteReader(bytes)
@@ -66,7 +66,7 @@ final class LogMarkFile: Sendable {
         return call(descriptor, &bytes, bytes.count, 0) == bytes.count ? bytes : nil
     }
 
-    /// True when the mark cannot be read: then a damaged log cannot be told from a whole one.
+    /// Whether the mark is unreadable. A damaged log then cannot be distinguished from an intact one.
     func isLost() throws(DiskError) -> Bool {
         var byte: UInt8 = 0
         while call(descriptor, &byte, 1, 0) < 0 {

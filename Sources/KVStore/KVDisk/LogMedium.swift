@@ -4,13 +4,13 @@
 /// A part of the log that is written from front to back.
 package protocol LogMediumSegment: AnyObject {
     var number: UInt64 { get }
-    /// In bytes.
+    /// The size of the segment in bytes.
     var capacity: Int { get }
     /// Writes and syncs. A failed sync is never retried, because the contents of the disk are unknown afterwards.
     func write(_ bytes: [UInt8], at offset: Int) throws(DiskError)
     /// All bytes from the first on; the end may be missing where it was never written.
     func read() throws(DiskError) -> [UInt8]
-    /// The same bytes with zeros for unreadable ones, and the number of those.
+    /// The segment's bytes with zeros in place of unreadable ones, and the number of unreadable bytes.
     func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int)
 }
 
@@ -31,7 +31,7 @@ package protocol LogMedium: AnyObject {
     /// True when a segment can be made without delay.
     var hasSpare: Bool { get }
     func prepareSpare() throws(DiskError)
-    /// nil: there is none.
+    /// The stored mark; nil if there is none.
     func readMark() -> [UInt8]?
     /// One write of all bytes, durable when it returns if `isSynced`, else some time later.
     func writeMark(_ bytes: [UInt8], isSynced: Bool) throws(DiskError)
@@ -40,7 +40,7 @@ package protocol LogMedium: AnyObject {
 }
 
 extension LogMedium {
-    /// For media that can always be read.
+    /// The default for media without read errors: it keeps the segment.
     package func replace(
         _ segment: any LogMediumSegment, with bytes: [UInt8]
     ) throws(DiskError) -> any LogMediumSegment { segment }

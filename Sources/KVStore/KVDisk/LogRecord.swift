@@ -77,7 +77,7 @@ struct LogRecordReader {
         self.chain = chain
     }
 
-    /// nil: no intact record follows.
+    /// Reads the next record; nil if no intact record follows.
     mutating func next() -> LogRecord? {
         guard bytes.count - position >= LogBatch.overheadBytes else { return nil }
         var length = 0

@@ -171,8 +171,8 @@ package final class LogStore: @unchecked Sendable {
         try segment.write([0, 0, 0, 0], at: end)
     }
 
-    /// The index up to which the log keeps its entries; nil when the saves remove none. One answer for the whole batch,
-    /// since any front part of it may be all that reaches the disk.
+    /// The index up to which the log keeps its entries; nil if the saves remove none. It covers the whole batch,
+    /// because a crash may leave any prefix of the batch on disk.
     private func kept(by saves: [Save]) -> LogIndex? {
         var kept: LogIndex?
         for save in saves {
@@ -220,7 +220,7 @@ package final class LogStore: @unchecked Sendable {
         }
     }
 
-    /// To be called when nothing waits to be saved: the next segment is made before it is needed.
+    /// Creates the next segment before it is needed. Call it when nothing is waiting to be saved.
     package func prepare() throws(DiskError) {
         guard let segment = segments.last, end > segment.capacity / 2, !medium.hasSpare else { return }
         try medium.prepareSpare()

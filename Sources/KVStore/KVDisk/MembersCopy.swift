@@ -18,7 +18,7 @@ package struct MembersCopy: Hashable, Sendable {
         self.members = members
     }
 
-    /// nil: the bytes are damaged.
+    /// Decodes a copy; nil if the bytes are damaged.
     package init?(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         do throws(DecodeError) {
@@ -34,7 +34,7 @@ package struct MembersCopy: Hashable, Sendable {
         } catch { return nil }
     }
 
-    /// nil: there is none, or it is another cluster's.
+    /// Reads the copy from `medium`; nil if it is missing, damaged or belongs to another cluster.
     package init?(_ medium: any MembersMedium, cluster: UInt64?) {
         guard let copy = medium.read().flatMap(MembersCopy.init(decoding:)),
             cluster == nil || copy.cluster == nil || copy.cluster == cluster
@@ -55,7 +55,7 @@ package struct MembersCopy: Hashable, Sendable {
 
 /// Where the copy is kept.
 package protocol MembersMedium: Sendable {
-    /// nil: there is none.
+    /// The stored bytes; nil if there are none.
     func read() -> [UInt8]?
     /// Replaces the copy: after a crash there is the old one or the new one. Durable when it returns.
     func write(_ bytes: [UInt8]) throws(DiskError)

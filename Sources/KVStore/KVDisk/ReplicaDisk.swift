@@ -19,7 +19,7 @@ package struct ReplicaDisk: Sendable {
     package var isStateRemade: Bool { found.isRemade }
     package var isNew: Bool { found.isNew }
 
-    /// To be called when the member has caught up and that is durable.
+    /// Removes the mark of a new member. Call it once the member has durably caught up.
     package func forgetNewborn() throws(DiskError) { try directory?.forgetNewborn() }
 
     /// `initial`: the members of a new cluster; used only when the directory is empty. `cluster`: the one that the

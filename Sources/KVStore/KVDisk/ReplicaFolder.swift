@@ -14,7 +14,7 @@ package struct ReplicaFolder: Sendable {
     private let found: LogStore.Found
     package let log: LogStore
 
-    /// As `ReplicaDisk(path:)`.
+    /// Opens the directory. The parameters are those of `ReplicaDisk(path:)`.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil
@@ -78,7 +78,7 @@ package struct ReplicaStart: Sendable {
     package var restored: Restored
     /// The state as on disk; while it is not read yet, only the members and their addresses.
     package let machine: StateMachine
-    /// nil: the state is read while the replica already takes part.
+    /// The loaded state; nil if it is loaded in the background while the replica already takes part in Raft.
     package let state: FoundState?
 
     package init(_ disk: ReplicaDisk) {

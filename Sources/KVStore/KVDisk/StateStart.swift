@@ -51,8 +51,8 @@ struct StateStart {
         try settle(copy?.configuration, initial, text)
     }
 
-    /// Rebuilds the state if the log has all entries. Otherwise a single member is refused, since no other one has the
-    /// state. `told`: the members, from the database or its copy.
+    /// Rebuilds the state if the log has all entries. Otherwise a single member refuses to start, because no other
+    /// member has the state. `told` is the membership from the database or its copy.
     private mutating func settle(
         _ told: Configuration?, _ initial: Configuration, _ text: String
     ) throws(DiskError) {

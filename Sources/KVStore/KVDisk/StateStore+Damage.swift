@@ -18,7 +18,7 @@ extension StateStore {
         case intact = 0
         /// The next start does not use the state, and `install` replaces it.
         case wrong = 1
-        /// As `wrong`, and the file cannot be overwritten either.
+        /// Like `wrong`, but the file cannot be overwritten either.
         case unreadable = 2
         /// The next start reads all history, and uses the state if that succeeds.
         case historyUnreadable = 3
@@ -40,7 +40,7 @@ extension StateStore {
         }
     }
 
-    /// The same without decoding the values.
+    /// Checks a history row's checksum and returns the revision without decoding its values.
     func encodedRevision(_ bytes: [UInt8]) throws(DiskError) -> EncodedRevision {
         do {
             let item = try EncodedRevision(bytes)
@@ -58,7 +58,7 @@ extension StateStore {
         return hash.value
     }
 
-    /// Runs `body` under the lock, and records a verdict if it finds damage.
+    /// Runs `body` under the lock, and marks the database as damaged if `body` finds damage.
     func recordingDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in
             do throws(DiskError) { return try body(&guarded) } catch {
@@ -84,9 +84,9 @@ extension StateStore {
         }
     }
 
-    /// For readers of history. After a read error the database stays in use: the error may be temporary, and the
-    /// current state does not depend on history. The next start then reads all history. Altered history marks the
-    /// database as damaged at once.
+    /// Like `recordingDamage`, for readers of history. After a read error the database stays in use: the error may be
+    /// temporary, and the current state does not depend on history. The next start then reads all history. Altered
+    /// history marks the database as damaged at once.
     func recordingHistoryDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in
             // The flag is cleared so that it tells whether this read failed or found altered rows.
@@ -106,7 +106,7 @@ extension StateStore {
         }
     }
 
-    /// Keeps a worse verdict that is there already.
+    /// Records that the history is unreadable, unless worse damage is already recorded.
     private func recordUnreadableHistory() throws(DiskError) {
         do throws(DiskError) {
             if try verdict() == .intact { try record(.historyUnreadable) }
@@ -157,14 +157,15 @@ extension StateStore {
     /// Remembers damage that the start found, so that `install` rebuilds the file instead of replacing its rows.
     func requireRebuild(_ text: String) { guarded.withLock { $0.damage = text } }
 
-    /// To be called before the log entries are removed that contain changes of members.
+    /// Writes the copy of the membership if it has changed. Call it before removing log entries that change the
+    /// membership.
     func copyMembers(_ guarded: inout Guarded) throws(DiskError) {
         guard let members, let present = guarded.present, present != guarded.copied else { return }
         try members.write(present.encode())
         guarded.copied = present
     }
 
-    /// nil: there is none, or it is another cluster's.
+    /// The copy of the membership; nil if there is none, or if it belongs to another cluster.
     package func copiedMembers() -> MembersCopy? {
         members.flatMap { MembersCopy($0, cluster: cluster) }
     }

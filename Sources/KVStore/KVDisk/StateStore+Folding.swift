@@ -12,7 +12,7 @@ struct Folding {
     private(set) var folded = Revision(1)
     /// The history holds everything through here.
     private(set) var written = Revision(1)
-    /// nil: the key is gone.
+    /// The changed records by key; nil for a deleted key.
     private(set) var pending: [Key: KeyValue?] = [:]
     private var writes = 0
 

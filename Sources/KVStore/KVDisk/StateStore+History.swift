@@ -18,7 +18,7 @@ extension StateStore {
         }
     }
 
-    /// The same revisions as stored bytes.
+    /// The revisions in this range of the history, as stored bytes.
     package func encodedHistory(after: Revision, through: Revision) throws(DiskError) -> [EncodedRevision] {
         try rows(after, through) { (row, parts) throws(DiskError) in
             let item = try parts.whole(try encodedRevision(row))

@@ -39,7 +39,7 @@ extension StateStore {
     private func read() throws(DiskError) -> Found {
         let (damage, schema) = guarded.withLock { ($0.damage, $0.schema) }
         if let damage { return .unknown(damage) }
-        // The verdict comes first: an unreadable file also fails the checks below, in many ways.
+        // The recorded damage is checked first: an unreadable file would also fail the checks below, in many ways.
         let verdict = try verdict()
         if verdict == .unreadable { database.isUnreadable = true }
         if let name = schema.altered { return .unknown("state.sqlite: the schema of its table \(name) was altered") }
@@ -198,7 +198,7 @@ extension ByteReader {
 }
 
 extension StateMachine {
-    /// Only the counters and the members.
+    /// A state with only the counters and the members.
     init(_ counters: StateCounters, _ members: [Member]) {
         self.init(
             counters: counters, records: OrderedTree(), leases: [], sessions: [], members: members, history: [])

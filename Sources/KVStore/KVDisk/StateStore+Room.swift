@@ -45,7 +45,8 @@ extension StateStore {
         try waiting(wait) { () throws(DiskError) in try install(state, configuration) }
     }
 
-    /// nil: there was no room. Nothing is lost; a later checkpoint does it.
+    /// Makes a checkpoint; nil if the disk is full. Nothing is lost then, because a later checkpoint includes the
+    /// changes.
     package func checkpointIfRoom() throws(DiskError) -> LogIndex? {
         do throws(DiskError) { return try checkpoint() } catch {
             guard case .full = error else { throw error }

@@ -15,7 +15,7 @@ package final class StateStore: Sendable {
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
-        /// As found at startup.
+        /// The database schema as it was found at startup.
         var schema = Schema()
         /// The members as of the last write, and as the copy has them.
         var present: MembersCopy?
@@ -39,8 +39,8 @@ package final class StateStore: Sendable {
     /// Asked while the database is read; reading ends when it returns false.
     let isWanted: @Sendable () -> Bool
 
-    /// Throws `.damaged` when the file is no database at all. `vfs`: in simulations, SQLite's name for a twin of the
-    /// files.
+    /// Opens the database. Throws `.damaged` if the file is not a database at all. In simulations, `vfs` names the
+    /// SQLite VFS that simulates the files.
     package init(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -154,7 +154,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// `Mutex` passes typed errors through only when told so.
+    /// Runs `body` under the lock. The error travels in a `Result`, to keep its type.
     func locked<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         let result: Result<T, DiskError> = guarded.withLock { guarded in
             do throws(DiskError) { return .success(try body(&guarded)) } catch { return .failure(error) }

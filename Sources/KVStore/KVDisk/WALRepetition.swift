@@ -79,7 +79,7 @@ struct WALRepetition {
         bytes[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    /// False: the file ends before.
+    /// Fills `bytes` from `offset`. Returns false if the file is too short.
     private func read(_ bytes: inout [UInt8], at offset: Int) throws(DiskError) -> Bool {
         let count = Int32(bytes.count)
         let code = bytes.withUnsafeMutableBytes { methods.xRead?(file, $0.baseAddress, count, Int64(offset)) }

@@ -91,7 +91,7 @@ final class CallMetrics: Sendable {
         }
     }
 
-    /// To be called when a call's head has arrived.
+    /// Counts a call and its outcome. Call it when the request's headers have arrived.
     func note(_ call: GRPCServerCall) {
         guard let tally = tallies[call.path] else { return }
         tally.started.wrappingAdd(1, ordering: .relaxed)

@@ -15,7 +15,7 @@ struct EtcdAlarm: Hashable, Sendable {
         case noSpace = 1
         case corrupt = 2
     }
-    /// 0: the whole cluster.
+    /// The member's ID; 0 for the whole cluster.
     var member: UInt64
     var kind: Kind
 
@@ -48,7 +48,7 @@ struct EtcdAlarm: Hashable, Sendable {
 struct EtcdAlarmRequest {
     enum Action: Int64 { case get, raise, disarm }
     var action: Action
-    /// nil: every kind.
+    /// The type of alarm; nil for all types.
     var alarm: Int64?
 
     init(_ message: [UInt8]) throws(GRPCStatus) {

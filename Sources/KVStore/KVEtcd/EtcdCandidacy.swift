@@ -178,7 +178,7 @@ extension EtcdService {
         return found
     }
 
-    /// The owner's key; nil when there is none.
+    /// The key of the current owner: the one under `prefix` that was created first, if any.
     static func first(_ prefix: Key, _ view: KVView) -> KeyValue? {
         var found: KeyValue?
         view.forEach(.prefix(prefix)) { record in

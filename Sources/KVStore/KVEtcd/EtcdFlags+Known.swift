@@ -7,8 +7,8 @@ extension EtcdFlags {
             case taken
             /// A switch that is on unless it is turned off.
             case takenWhenOff
-            /// Without effect: it tunes something that does not exist here, or asks for less strictness. Safe to
-            /// ignore.
+            /// The flag has no effect: it tunes something that does not exist here, or asks for less strictness. Safe
+            /// to ignore.
             case without
             /// Only etcd's default is accepted, which is also the behaviour here. Other values are refused: not
             /// supported, and unsafe to ignore.

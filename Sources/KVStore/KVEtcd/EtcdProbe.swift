@@ -15,10 +15,10 @@ struct EtcdProbe: Sendable, Equatable {
     }
 
     var checks: [Check]
-    /// Also lists the checks that passed.
+    /// Whether the response also lists the checks that passed.
     var isVerbose: Bool
 
-    /// nil: there is no such probe.
+    /// Parses the probe from a request's path and query; nil if there is no such probe.
     init?(_ target: RequestTarget) {
         let parts = target.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
         let all: [Check]

@@ -2,8 +2,8 @@
 import KVCore
 
 extension CompactionPolicy {
-    /// As etcd reads them: `periodic` with a duration (`90m`, `1h30m`) or hours (`8`), `revision` with a number; 0
-    /// keeps everything. nil: the values are invalid.
+    /// Parses etcd's flags: `periodic` with a duration (`90m`, `1h30m`) or hours (`8`), or `revision` with a number. A
+    /// retention of 0 keeps everything. Returns nil if the values are invalid.
     package init?(mode: String, retention: String) {
         switch mode {
         case "revision":

@@ -44,7 +44,7 @@ extension EtcdService {
         }
     }
 
-    /// After this, `members()` shows all earlier changes.
+    /// Waits until `members()` shows all earlier changes.
     private func catchUp() async throws(GRPCStatus) {
         try await asking { () async throws(ProposeError) in try await replica.barrier() }
         // The loop publishes members at the end of the round that answers.
@@ -157,7 +157,7 @@ package struct EtcdURL: Hashable, Sendable {
     package var host: String
     package var port: Int
 
-    /// nil: it is something else.
+    /// Parses `http://host:port` or `https://host:port`; nil for anything else.
     package init?(_ text: String) {
         guard let scheme = ["https://", "http://"].first(where: { text.hasPrefix($0) }) else { return nil }
         guard let (host, port) = splitAuthority(String(text.dropFirst(scheme.count))), let port, port != 0,

@@ -18,7 +18,7 @@ extension EtcdService {
         call.reply(HealthWatch.Answer(replica.status).bytes)
     }
 
-    /// For an unknown service the stream says so and stays open.
+    /// Serves the health `Watch` call. For an unknown service it reports that and keeps the stream open.
     func healthWatch(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         guard try service(message).isKnown else { return call.send(HealthWatch.Answer.unknownService.bytes) }
         healthWatch.add(call)
@@ -72,7 +72,7 @@ final class HealthWatch: Sendable {
         }
     }
 
-    /// False: no watcher is left.
+    /// Sends the current health to each watcher that has not seen it. Returns false if no watcher is left.
     private func tell() -> Bool {
         let answer = Answer(replica.status)
         let (isWatched, calls) = state.withLock { state -> (Bool, [GRPCServerCall]) in

@@ -56,7 +56,8 @@ extension EtcdService {
         }
     }
 
-    /// The same answer in pieces, all from one view: each has keys, and the last one also the other fields.
+    /// Streams a range response in pieces, all from one view. Each piece has keys; the last one also has the other
+    /// fields.
     func rangeStream(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let (request, isSerializable) = try EtcdRequests.range(ProtobufReader(message))
         let begin: @Sendable () -> Void = { [self] in

@@ -103,7 +103,7 @@ private final class KeepAlives: Sendable {
 
     func begin() { state.withLock { $0.open += 1 } }
 
-    /// True: it was the last of a stream whose input has ended.
+    /// Ends one keep-alive. Returns true if it was the last of a stream whose input has ended.
     func end() -> Bool {
         state.withLock { state in
             state.open -= 1
@@ -111,7 +111,7 @@ private final class KeepAlives: Sendable {
         }
     }
 
-    /// True: nothing is open.
+    /// Records the end of the input. Returns true if no keep-alive is in flight.
     func inputEnded() -> Bool {
         state.withLock { state in
             state.isOver = true

@@ -19,7 +19,7 @@ final class SnapshotSlots: Sendable {
     static let slotsMax = 2
     private let taken = Mutex(0)
 
-    /// nil: all slots are taken.
+    /// Takes a slot; nil if all are in use.
     func take() -> SnapshotSlot? {
         taken.withLock { taken in
             guard taken < Self.slotsMax else { return nil }
@@ -107,7 +107,7 @@ private final class SnapshotStream: @unchecked Sendable {
     /// State shared by the thread and the event loop. No disk access happens under this lock: the event loop has other
     /// calls.
     private struct State {
-        /// nil: all pieces were sent directly.
+        /// The spool for pieces that have to wait; nil while all were sent directly.
         var spool: SnapshotSpool?
         /// Bytes in the spool, counted by the thread, and those taken from it, by the event loop.
         var written = 0

@@ -13,11 +13,11 @@ import Synchronization
 
 /// The settings of the API.
 package struct EtcdConfiguration: Sendable {
-    /// The version in Status, by which clients choose features.
+    /// The version that the Status call reports. Clients choose features by it.
     package var version = EtcdConfiguration.reportedVersion
     package static let reportedVersion = "3.6.0"
     package var clusterID: UInt64
-    /// Keys that outside clients may read and not write; nil: none.
+    /// The prefix of the keys that outside clients may read but not write, if any.
     package var readOnlyPrefix: Key?
     /// The client URLs of a member that has not entered them itself; empty when unknown.
     package var clientURLs: @Sendable (ReplicaMember) -> [String] = { _ in [] }
@@ -44,7 +44,7 @@ package struct EtcdConfiguration: Sendable {
     var messageBytesMax: Int { requestBytesMax + (512 << 10) }
     /// Serves clients that do not speak gRPC; nil: they get probes and metrics only.
     package var gateway: (any EtcdGateway)?
-    /// The same request in another form: base64 takes a third more than bytes.
+    /// The size limit of a plain HTTP request. It is larger than `messageBytesMax`, because base64 adds a third.
     var plainBytesMax: Int { messageBytesMax * 3 / 2 }
 
     package init(clusterID: UInt64) { self.clusterID = clusterID }
@@ -95,7 +95,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// For monitoring; all other calls need keys or a log entry.
+    /// Whether a witness serves this call. It serves only monitoring calls; all others need keys or a log entry.
     private func isAnsweredByWitness(_ path: String) -> Bool {
         path == "/etcdserverpb.Maintenance/Status" || path.hasPrefix("/grpc.health.v1.Health/")
     }
@@ -187,7 +187,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// For rare calls that wait: runs one task.
+    /// Answers a call from a task of its own. For rare calls that have to wait.
     func task(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
         Task {
             do throws(GRPCStatus) { call.reply(try await body()) } catch { call.finish(error) }

@@ -45,14 +45,14 @@ enum EtcdStatus {
     /// This member's state is quarantined; another one is being fetched.
     static let corrupt = GRPCStatus(.dataLoss, "etcdserver: corrupt cluster")
     static let corruptSnapshot = unavailable("the snapshot could not be read, try again")
-    /// Of health checks.
+    /// The error of a health check for an unknown service.
     static let unknownService = GRPCStatus(.notFound, "unknown service")
     /// A witness has no keys. This is the only error text after which etcd clients retry a write on the next endpoint.
     static let noKeysHere = GRPCStatus(.unavailable, "there is no address available")
     /// The client is gone and gets no answer.
     static let cancelled = GRPCStatus(.cancelled)
 
-    // Errors of locks and elections, to which etcd gives no code.
+    // Errors of locks and elections. etcd gives them no specific code.
     static let sessionExpired = GRPCStatus(.unknown, "mutex: session is expired")
     static let notElected = GRPCStatus(.unknown, "election: not leader")
     static let nobodyElected = GRPCStatus(.unknown, "election: no leader")

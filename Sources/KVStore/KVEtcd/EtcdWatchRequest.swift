@@ -25,7 +25,7 @@ package enum EtcdWatchRequest {
         var isEmpty: Bool { range.upper.map { !(range.lower < $0) } ?? false }
     }
 
-    /// nil: the message has no known request.
+    /// Decodes a watch request; nil if the message contains no known request.
     package init?(_ message: [UInt8]) throws(GRPCStatus) {
         var reader = ProtobufReader(message)
         var found: (field: UInt32, body: ProtobufReader)?

@@ -22,7 +22,7 @@ final class LeaderWatch: Sendable {
         }
     }
 
-    /// False: the call requires a leader, and there is none.
+    /// Registers a call that requires a leader. Returns false if it requires one and there is none.
     func admit(_ call: GRPCServerCall) -> Bool {
         guard call.metadata("hasleader") == "true" else { return true }
         if isLeaderless { return false }

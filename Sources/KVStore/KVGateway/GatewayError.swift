@@ -6,7 +6,7 @@ import NetGRPC
 enum GatewayError {
     static let contentType = "application/json"
 
-    /// For a call that has sent nothing yet.
+    /// The error response for a call that has sent nothing yet.
     static func answer(_ status: GRPCStatus) -> PlainAnswer {
         let json: JSON = .object([
             "error": .string(status.message), "code": .int(Int64(status.code.rawValue)),

@@ -113,7 +113,7 @@ extension GatewayRoute {
         }
     }
 
-    /// The same on another thread; `done` is called on the event loop.
+    /// Converts a response to JSON on another thread. `done` is called on the event loop.
     fileprivate func translate(
         _ message: [UInt8], then eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Result<[UInt8], ProtobufError>) -> Void

@@ -14,7 +14,7 @@ package struct GatewayRoute: Sendable {
 
     package static func find(_ path: Substring) -> GatewayRoute? { all[path] }
 
-    /// By path.
+    /// All routes by URL path.
     package static let all: [Substring: GatewayRoute] = {
         var all: [Substring: GatewayRoute] = [:]
         for line in table.split(separator: "\n") {

@@ -84,7 +84,7 @@ extension FormTable {
         }
     }
 
-    /// Of both alphabets, with padding or without.
+    /// Decodes standard or URL-safe base64, with or without padding.
     private static func base64(_ text: String) -> [UInt8]? {
         if let bytes = Base64.bytes(text) { return bytes }
         var standard = text.replacing("-", with: "+").replacing("_", with: "/")

@@ -17,7 +17,7 @@ extension FormTable {
         _ message: ProtobufReader, _ form: MessageForm, _ out: inout [UInt8]
     ) throws(ProtobufError) {
         var reader = message
-        /// The repeated field whose array is open; 0: none.
+        /// The number of the repeated field whose array is open; 0 if there is none.
         var open: UInt32 = 0
         var isFirst = true
         out.append(UInt8(ascii: "{"))
@@ -54,7 +54,7 @@ extension FormTable {
         }
     }
 
-    /// For texts without special characters.
+    /// Appends a quoted string. It must not contain characters that need escapes.
     private static func quote(_ text: String, _ out: inout [UInt8]) {
         out.append(UInt8(ascii: "\""))
         out += text.utf8

@@ -36,8 +36,8 @@ package struct ClusterNumbers: Hashable, Sendable {
         }
     }
 
-    /// The IDs for the member `name`: those of its data in `directory`, or of a new cluster when there are none. Throws
-    /// when the cluster of that data began with another witness; `witness` nil fits any.
+    /// The IDs for the member `name`: those of its data in `directory`, or those of a new cluster if there is no data.
+    /// Throws if the cluster of that data began with another witness; a nil `witness` matches any.
     package init(
         token: String, members: [NamedAddress], witness: String? = nil, of name: String, in directory: String
     ) throws(ConfigurationError) {

@@ -13,7 +13,7 @@ package struct DiskSpace: Hashable, Sendable {
         self.totalBytes = totalBytes
     }
 
-    /// nil: the file system gives no answer. May take as long as the disk hangs.
+    /// Measures the file system of `path`; nil if that fails. Blocks for as long as the disk hangs.
     package init?(of path: String) {
         var facts = statvfs()
         guard statvfs(path, &facts) == 0 else { return nil }

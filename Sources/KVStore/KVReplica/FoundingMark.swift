@@ -11,15 +11,15 @@ package struct FoundingMark: Hashable, Sendable {
     package let directory: UInt64
     /// The other members have confirmed that this member may take part.
     package private(set) var hasBegun = false
-    /// The other members have refused this member: the cluster has data, and this member has none.
+    /// Whether the other members have refused this member, because the cluster has data and this member has none.
     package private(set) var isRefused = false
     /// Empty for a member that joined a cluster founded by programs without these IDs.
     package private(set) var founders: Founders = [:]
 
-    /// For a directory that is used for the first time.
+    /// The mark of a directory that is used for the first time.
     private init() { directory = UInt64.random(in: 1 ... .max) }
 
-    /// nil: the directory has no ID, because an earlier version or a restore made it.
+    /// Reads the mark of a directory; nil if it has none, because an earlier version or a restore created it.
     package init?(_ folder: String) throws {
         let path = "\(folder)/\(Self.fileName)"
         guard PrivateFile.exists(path) else { return nil }
@@ -45,7 +45,7 @@ package struct FoundingMark: Hashable, Sendable {
         return mark
     }
 
-    /// To be called before this member votes.
+    /// Records the founders on disk. Must be called before this member votes.
     mutating func begin(with founders: Founders, in folder: String) throws {
         (hasBegun, isRefused) = (true, false)
         self.founders = founders

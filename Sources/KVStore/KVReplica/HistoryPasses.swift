@@ -85,7 +85,7 @@ extension HistoryPiece {
         }
     }
 
-    /// nil: there are none.
+    /// The changes of `items` within `range`; nil if `items` is empty.
     init?(_ items: ArraySlice<RevisionEvents>, _ range: KeyRange) {
         guard let first = items.first, let last = items.last else { return nil }
         self.first = first.revision

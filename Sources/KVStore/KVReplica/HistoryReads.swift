@@ -23,7 +23,7 @@ package final class HistoryReads: Sendable {
 
     func count() { state.withLock { $0.done += 1 } }
 
-    /// False: too many are in progress.
+    /// Takes a slot for building a view. Returns false if too many views are being built.
     func beginView() -> Bool {
         state.withLock { state in
             guard state.views < Self.viewsMax else { return false }
@@ -34,7 +34,7 @@ package final class HistoryReads: Sendable {
 
     func endView() { state.withLock { $0.views -= 1 } }
 
-    /// Returns when it is this replay's turn; in order of asking.
+    /// Waits until no other replay is reading. Replays proceed in order of arrival.
     func beginReplay() async {
         await withUnsafeContinuation { (waiting: UnsafeContinuation<Void, Never>) in
             let isNow = state.withLock { state in

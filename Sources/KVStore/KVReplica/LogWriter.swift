@@ -147,7 +147,7 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// False: the writer is abandoned.
+    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned.
     private func waitForRoom() -> Bool {
         guard !isAbandoned.load(ordering: .relaxed) else { return false }
         usleep(200_000)

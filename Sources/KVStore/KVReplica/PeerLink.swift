@@ -45,7 +45,8 @@ final class PeerLink: @unchecked Sendable {
         self.events = events
     }
 
-    /// Only the address matters: after other changes of the member a new connection would lose the messages in flight.
+    /// Whether this link can stay in use for `other`. Only the address matters: reconnecting after other changes of the
+    /// member would lose the messages in flight.
     func leads(to other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     func dial() {

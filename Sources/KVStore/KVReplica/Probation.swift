@@ -30,7 +30,7 @@ struct Probation: Sendable {
         var answer: FoundingAnswer
     }
 
-    /// The verdict of the others; nil when the replica ends meanwhile.
+    /// Asks the other members whether this member is new, and returns the result; nil if the replica stops meanwhile.
     func outcome() async -> Newcomer? {
         var newcomer = Newcomer(
             question, members: configuration.initialPeers.map(\.id), witness: configuration.witness)

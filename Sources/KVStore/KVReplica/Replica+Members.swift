@@ -11,7 +11,7 @@ extension Replica {
     /// Adds a learner: it receives everything and does not vote.
     package func addMember(_ peer: PeerAddress) async throws(ProposeError) { try await addMember(peer.member) }
 
-    /// The same with a member's whole directory entry.
+    /// Adds a member, given its whole directory entry, as a learner or a witness.
     package func addMember(_ member: Member, isWitness: Bool = false) async throws(ProposeError) {
         _ = try await execute(.setMember(member))
         let change = isWitness ? MemberChange.addWitness(member.id) : .addLearner(member.id)

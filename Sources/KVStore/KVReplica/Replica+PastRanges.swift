@@ -29,7 +29,8 @@ extension Replica {
         } catch { return .failure(error) }
     }
 
-    /// nil: the transaction itself decides whether the revision may be read.
+    /// Reads a range at a past revision. Returns nil if the transaction itself must decide whether the revision may be
+    /// read.
     private func past(_ request: RangeRequest) async throws(ProposeError) -> RangeResult? {
         guard let revision = request.revision else { return nil }
         let found = await withUnsafeContinuation { (waiting: UnsafeContinuation<Result<KVView, HistoryError>, Never>) in

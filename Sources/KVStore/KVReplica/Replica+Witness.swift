@@ -17,8 +17,9 @@ extension Replica {
 }
 
 extension ReplicaConfiguration {
-    /// The same before the start of a member that has no data yet. Members that do not answer do not contradict, nor do
-    /// members of the same cluster, which may have replaced its witness since.
+    /// Asks the other members, before a member without data starts, whether they contradict its witness setting.
+    /// Members that do not answer do not count, nor do members of the same cluster, which may have replaced its witness
+    /// since.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         let others = initialPeers.filter { $0.id != id }
         return await withTaskGroup(of: String?.self) { tasks in

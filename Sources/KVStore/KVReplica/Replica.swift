@@ -85,7 +85,7 @@ package final class Replica: Sendable {
         return try result.get()
     }
 
-    /// The same without a task; `done` is called on the replica's thread and must be quick.
+    /// Proposes a transaction with a callback. `done` is called on the replica's thread and must be quick.
     package func propose(
         _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
@@ -177,7 +177,7 @@ package final class Replica: Sendable {
         return try result.get()
     }
 
-    /// The same without a task; `done` is called on the replica's thread.
+    /// A read barrier with a callback. `done` is called on the replica's thread.
     package func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void) {
         loop.post(.read { failure in done(failure.map { .failure(ProposeError($0)) } ?? .success(())) })
     }
@@ -262,10 +262,10 @@ package final class Replica: Sendable {
     /// Its state is quarantined: it differs from the majority's and must not be served.
     package var isQuarantined: Bool { loop.status.withLock { $0.isQuarantined } }
 
-    /// As in `status`.
+    /// Equals `status.hasJoined`, without copying the whole status.
     package var hasJoined: Bool { loop.status.withLock { $0.hasJoined } }
 
-    /// As in `status`.
+    /// Equals `status.leaderlessSince`, without copying the whole status.
     package var leaderlessSince: ContinuousClock.Instant? { loop.status.withLock { $0.leaderlessSince } }
 
     /// The observer gets the current leadership first, then each change, on the replica's thread.
@@ -312,7 +312,8 @@ extension ProposeError {
 }
 
 extension Replica {
-    /// Quarantines this replica's state, as after a majority's verdict: it fetches the leader's.
+    /// Quarantines this replica's state, as if a majority had reported another hash. The replica then fetches the
+    /// leader's state.
     package func distrustState() async {
         await loop.call(orElse: ()) { loop in
             loop.core.distrustState(at: loop.core.state.appliedIndex)

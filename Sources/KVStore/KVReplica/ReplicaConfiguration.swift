@@ -21,8 +21,8 @@ package struct PeerAddress: Hashable, Sendable {
     var member: Member { Member(id: id, name: name, host: host, port: port) }
 }
 
-/// Mutual TLS between peers, as PEM texts; both sides must show a certificate of `authority`, and the dialling side one
-/// that is among `names`.
+/// Mutual TLS between peers, in PEM. Both sides must present a certificate from the CA in `authorityPEM`, and the
+/// dialling side's must have one of `names`.
 package struct PeerTLS: Hashable, Sendable {
     package var certificatePEM: String
     package var keyPEM: String
@@ -46,9 +46,9 @@ package struct ReplicaConfiguration: Sendable {
     package var dataDirectory: String
     package var id: PeerID
     package var name: String
-    /// Members must have the same one to connect. A restored directory, or one that joined, has its own.
+    /// The cluster's ID; only members with the same ID connect. A restored directory, or one that joined, has its own.
     package var clusterID: UInt64
-    /// The clusters that this one replaces: their members are told to end.
+    /// The IDs of the clusters that this one replaces. Their members are asked to stop.
     var supersedes: [UInt64] = []
     /// The cluster's ID by the flags; a joining member asks with it for the real one.
     package var configuredClusterID: UInt64
@@ -56,13 +56,13 @@ package struct ReplicaConfiguration: Sendable {
     package var initialPeers: [PeerAddress]
     /// Which of them is the witness; must be the same on every member, and is part of the cluster's ID.
     package var witness: PeerID?
-    /// True: this peer is no initial member; it waits until a leader adds it (`initialPeers`: the members that it may
-    /// hear from).
+    /// Whether this peer joins an existing cluster. It then waits until a leader adds it, and `initialPeers` lists the
+    /// members that may contact it.
     package var joins = false
     package var listenHost: String
-    /// 0: any free port (tests).
+    /// The port for peers; 0 picks any free port (for tests).
     package var listenPort: Int
-    /// nil: plain TCP, allowed on loopback only.
+    /// TLS between peers; nil for plain TCP, which is allowed only on loopback.
     package var tls: PeerTLS?
     package var raft = RaftSettings()
     package var tickMilliseconds = ReplicaLimits().tickMilliseconds
@@ -72,8 +72,8 @@ package struct ReplicaConfiguration: Sendable {
     package var pendingProposalsMax = ReplicaLimits().pendingMax
     /// While the current state is larger, writes that make it grow are refused.
     package var stateBytesMax = ReplicaLimits().stateBytesMax
-    /// With less free space the disk counts as nearly full; 0: a twentieth of the file system, at most 256 MiB; below
-    /// 0: never.
+    /// The free space below which the disk counts as nearly full. 0 selects a twentieth of the file system, at most 256
+    /// MiB; a negative value disables the check.
     package var diskFreeBytesMin = 0
     /// How much history this replica keeps when it leads.
     package var compaction = ReplicaLimits().compaction
@@ -89,7 +89,7 @@ package struct ReplicaConfiguration: Sendable {
     package var applyWorkMax = ReplicaLimits().applyWorkMax
     /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
-    /// After this time a round of the loop ends, and long work continues in the next one.
+    /// The time limit of one round of the loop; long work continues in the next round.
     package var roundMilliseconds: Int64 = 20
     /// A connection on the peer port that has not identified its peer by then is closed.
     package var helloMilliseconds: Int64 = 5000

@@ -16,9 +16,9 @@ package final class DurationHistogram: Sendable {
     package let bounds: [Double]
     private let state: Mutex<Counts>
 
-    /// From 0.1 ms to 3 s, for networks.
+    /// Bucket bounds for network round trips, from 0.1 ms to 3 s.
     package static let roundTripBounds = doubling(from: 0.0001, count: 16)
-    /// From 1 ms to 8 s, for disks.
+    /// Bucket bounds for disk syncs, from 1 ms to 8 s.
     package static let syncBounds = doubling(from: 0.001, count: 14)
 
     package init(bounds: [Double]) {
@@ -49,7 +49,7 @@ package final class PeerTally: Sendable {
     /// Messages that were dropped: not connected, or too much was waiting.
     package let sentFailures = Atomic<UInt64>(0)
     package let isConnected = Atomic<Bool>(false)
-    /// As the kernel measures them on the connection, one observation for each reading of the figures.
+    /// The connection's round-trip times as the kernel measures them, sampled each time the figures are read.
     package let roundTrips = DurationHistogram(bounds: DurationHistogram.roundTripBounds)
 }
 

@@ -6,8 +6,8 @@ import NIOPosix
 import Raft
 
 extension ReplicaLoop {
-    /// Waits for the others' verdict on this member; ends the process if it may have taken part before. The questions
-    /// use another event loop, since this one may end meanwhile.
+    /// Asks the other members whether this member is new, and ends the process if it may have taken part before. The
+    /// requests use another event loop, since this one may stop meanwhile.
     func proveNew(_ directory: UInt64) async {
         let probation = Probation(
             configuration, directory: directory, MultiThreadedEventLoopGroup.singleton,

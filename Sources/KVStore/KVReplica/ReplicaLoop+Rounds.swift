@@ -6,7 +6,7 @@ import NIOCore
 import System
 
 extension ReplicaLoop {
-    /// After this many deliveries the next watch that needs history waits for the next round.
+    /// The limit on deliveries in one round. Beyond it, a watch that needs history waits for the next round.
     private static let noticesMax = 10_000
 
     /// Inputs that wait from the last round go first.

@@ -64,7 +64,7 @@ extension ReplicaLoop {
         reading.ended.succeed()
     }
 
-    /// From now on applied entries are written to this database.
+    /// Starts writing applied entries to this database.
     func use(_ found: FoundState) {
         stateStore.withLock { $0 = found.store }
         logWriter?.use(found.store)

@@ -28,7 +28,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private var statesInstalled = 0
     /// Watches that get history from disk.
     let replays = Mutex<Set<WatchID>>([])
-    /// For readers of history on other threads; nil after the end.
+    /// The state database, for readers of history on other threads; nil once the replica has stopped.
     let stateStore: Mutex<StateStore?>
     private var directory: DataDirectory?
     /// The storage until the start. `state` is nil when it is read after the start.
@@ -39,7 +39,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var earlyWatches: [ReplicaInput] = []
     private(set) var logWriter: LogWriter?
     var stateWriter: StateWriter?
-    /// For long commands; made at the first one.
+    /// The thread that executes long commands. It is created for the first one.
     var executor: WorkerThread?
     private var transport: PeerTransport?
     private var ticker: Ticker?
@@ -62,7 +62,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private var isNewborn: Bool
     /// This member has an empty disk, and does not know yet whether it had data before.
     private(set) var isOnProbation: Bool
-    /// nil: its directory was made without one.
+    /// The data directory's founding mark; nil if it was created without one.
     var foundingMark: FoundingMark?
     /// Adds a member that lost its disk again; set before the start.
     let readmission = Mutex<(@Sendable (PeerID) async -> PeerReentryAnswer)?>(nil)
@@ -259,7 +259,8 @@ extension ReplicaLoop {
         }
     }
 
-    /// For a watch that has caught up on another thread and continues here. False: it has not caught up.
+    /// Registers a watch that has caught up on another thread and continues here. Returns false if it is still too far
+    /// behind.
     func register(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> Bool {
@@ -361,7 +362,8 @@ extension ReplicaLoop {
         }
     }
 
-    /// Drops views of a replaced state; views that are being made of it are not stored either.
+    /// Drops the cached views of a state that was replaced. Views that are still being built from it will not be
+    /// cached.
     private func forgetPastViews() {
         statesInstalled = core.statesInstalled
         generation.add(1, ordering: .acquiringAndReleasing)

@@ -63,7 +63,7 @@ package struct ReplicaStatus: Sendable {
     package var appliedIndex = LogIndex.zero
     package var revision = Revision(1)
     package var compactRevision = Revision.zero
-    /// Since when there is no known leader; nil while there is one.
+    /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
     /// It lags behind the leader's commit index by more than a limit.
     package var isBehind = false
@@ -79,7 +79,7 @@ package struct ReplicaStatus: Sendable {
     package var logBytes = 0
     /// This member votes and stores no keys.
     package let isWitness: Bool
-    /// As a leader: a voter with data is out of reach, and the witness counts for commits in its place.
+    /// On the leader: whether the witness counts for commits in place of an unreachable voter with data.
     package var isWitnessCounting = false
     package var watchCount = 0
     /// Proposals of clients that wait for their outcome.

@@ -33,7 +33,7 @@ extension StoreExport {
 }
 
 extension Replica {
-    /// nil: the replica has ended, or its state is wrong.
+    /// An export of the current state; nil if the replica has stopped or its state is quarantined.
     package func export() async -> StoreExport? {
         let cluster = configuration.clusterID
         return await loop.call(orElse: nil) { loop in

@@ -27,7 +27,7 @@ package struct StoreIdentity: Hashable, Sendable {
         self.supersedes = supersedes.filter { $0 != cluster }.suffix(Self.supersedesMax)
     }
 
-    /// nil: the directory has none.
+    /// Reads the identity of a data directory; nil if it has none.
     package init?(_ directory: String) throws(ConfigurationError) {
         guard access("\(directory)/\(Self.pendingFileName)", F_OK) != 0 else {
             throw ConfigurationError("\(directory) was not made completely: remove it and begin again")

@@ -96,7 +96,7 @@ package struct StoppedStore: Sendable {
         self.configuration = configuration
     }
 
-    /// The same export as from a running member.
+    /// An export of the stored state, in the same form as a running member's.
     package func export() -> StoreExport {
         StoreExport(
             snapshot: machine.snapshot, leases: machine.leases.sorted, members: machine.sortedMembers,

@@ -10,7 +10,7 @@ package enum UnusedStore {
         StoreIdentity.fileName
     ]
 
-    /// Removes the files of a member that never took part; false: there are other files, or none.
+    /// Removes the files of a member that never took part. Returns false, and removes nothing, for any other directory.
     package static func clear(_ directory: String) throws -> Bool {
         guard let mark = try FoundingMark(directory), mark.isRefused, !mark.hasBegun, StoreIdentity.hasData(directory)
         else {

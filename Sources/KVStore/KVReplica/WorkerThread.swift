@@ -37,7 +37,8 @@ final class WorkerThread: Sendable {
         pthread_detach(thread)
     }
 
-    /// For the threads on which heartbeats, votes and acknowledgements depend: the process may have many others.
+    /// The niceness of the threads that heartbeats, votes and acknowledgements depend on. The process may have many
+    /// others.
     static let urgent: Int32 = -10
 
     /// Sets the name that tools show for the current thread; otherwise they show that of its creator.
@@ -48,8 +49,8 @@ final class WorkerThread: Sendable {
         close(file)
     }
 
-    /// On Linux, ID 0 means the calling thread only. Threads that it creates start with niceness 0. If the call fails,
-    /// no harm is done.
+    /// Sets the niceness of the calling thread (ID 0 on Linux). Threads that it creates start with niceness 0. A
+    /// failure is harmless.
     static func setNiceness(_ niceness: Int32) {
         let resetsOnFork: Int32 = 0x4000_0000
         var usual = sched_param()
@@ -106,7 +107,7 @@ final class Semaphore: @unchecked Sendable {
     func signal() { sem_post(handle) }
     func wait() { while sem_wait(handle) != 0, errno == EINTR {} }
 
-    /// False: no signal came in time.
+    /// Waits for a signal. Returns false on timeout.
     func wait(seconds: Int) -> Bool {
         let end = Clock.now()
         var until = timespec(tv_sec: Int(end / 1_000_000_000) + seconds, tv_nsec: Int(end % 1_000_000_000))

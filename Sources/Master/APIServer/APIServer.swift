@@ -21,7 +21,7 @@ package struct APIServerConfiguration: Sendable {
     /// This master's name, for logs.
     package var name: String
     package var gitVersion = ProgramBuild.version
-    /// nil: the commit is unknown.
+    /// The build of this program; nil if its commit is unknown.
     package var build: ProgramBuild?
     package var readsInFlightMax = 4000
     package var writesInFlightMax = 2000
@@ -35,7 +35,7 @@ package struct APIServerConfiguration: Sendable {
     package var isFair = true
     /// The seats of all priority levels together; nil: the sum of `readsInFlightMax` and `writesInFlightMax`.
     package var seatsMax: Int?
-    /// nil: there is no audit log.
+    /// The audit settings; nil if there is no audit log.
     package var audit: AuditSettings?
     /// A write that loses a conflict is retried only within this time after it began.
     package var replansWithin = Duration.seconds(2)
@@ -50,7 +50,7 @@ package struct APIServerConfiguration: Sendable {
     package var master: @Sendable (String) -> HTTPEndpoint? = { _ in nil }
     /// Finds webhooks behind Services; nil: the resolver for all calls of this master.
     package var services: (any ServiceResolver)?
-    /// For webhooks with a URL.
+    /// The HTTP proxy for webhooks that are addressed by URL.
     package var outboundProxy = OutboundProxy()
     /// Answers `/dashboard`; nil: there is no such path.
     package var pages: (any MasterPages)?
@@ -188,8 +188,8 @@ package final class APIServer: HTTPService {
         return RequestPath.parse(method: request.method, target: request.target, isWatch: isWatch, fieldName: name)
     }
 
-    /// For authorization, the name in a selector `metadata.name=x` counts as the object's, as in Kubernetes. The
-    /// selector is parsed as for the list itself; one that the list refuses gives no name.
+    /// The name in a field selector `metadata.name=x`, which authorization treats as the object's name, as Kubernetes
+    /// does. Returns nil for a selector that the list itself would reject.
     private static func nameField(_ selector: String) -> String? {
         do {
             let name = try FieldSelector(selector, for: nil).required("metadata.name")

@@ -10,7 +10,7 @@ import Objects
 
 /// Answers requests below `MasterPageRequest.root`.
 package protocol MasterPages: Sendable {
-    /// nil: there is no such page.
+    /// The response for a page; nil if there is no such page.
     func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer?
 }
 
@@ -74,7 +74,7 @@ extension APIServer {
     /// The writes of a pod that went through this master.
     package func writes(ofPod uid: String) -> [JSON] { objects.journal.writes(of: uid) }
 
-    /// false: the path is none of the master's pages.
+    /// Serves one of the master's own pages. Returns false if the path is not among them.
     func respondPage(_ exchange: Exchange, _ path: String) -> Bool {
         guard let pages = configuration.pages,
             path == MasterPageRequest.root || path.hasPrefix(MasterPageRequest.root + "/")
@@ -96,7 +96,7 @@ extension APIServer {
         return true
     }
 
-    /// Without a leader, returns this master's possibly stale state: that is when the dashboard is needed most.
+    /// A linearizable view or, without a leader, this master's possibly stale state: the dashboard is needed most then.
     private func latestView() async -> KVView {
         do throws(StatusError) {
             if !objects.store.isLeaderless { return try await objects.store.read(.linearizable).view }

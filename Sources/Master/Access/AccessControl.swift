@@ -61,7 +61,7 @@ extension AccessControl {
         }
     }
 
-    /// The same for an async `body`.
+    /// Runs async `work`, and repeats it until the authorization webhooks that it needs have answered.
     package func consulted<Value: Sendable>(
         waiting work: () async throws(StatusError) -> Value
     ) async throws(StatusError) -> Value {

@@ -3,14 +3,14 @@ import API
 import Objects
 
 package struct Verdict: Sendable {
-    /// With the user after impersonation.
+    /// The request's attributes, with the user after impersonation.
     package var attributes: RequestAttributes
     /// The user who authenticated; nil: the credentials were wrong.
     package var caller: UserInfo?
     var credentialFacts: [String: String] = [:]
     package var usedSecret: Identification.Secret?
     var decision: AuthorizationDecision?
-    /// nil: allowed.
+    /// The error for the client; nil if the request is allowed.
     package var refusal: StatusError?
 
     package var annotations: [String: String] {
@@ -21,7 +21,7 @@ package struct Verdict: Sendable {
         return all
     }
 
-    /// A verdict for a request that skips authentication and authorization.
+    /// Rejects a request without authenticating or authorizing it.
     package init(refused asked: RequestAttributes, _ error: StatusError) {
         attributes = asked
         refusal = error

@@ -5,7 +5,7 @@ import Objects
 package struct ServiceAccountKind: StoredKind {
     package init() {}
     package var deleteReturnsObject: Bool { true }
-    /// With this annotation, pods may use only the Secrets that their account names.
+    /// The annotation that restricts pods to the Secrets that their ServiceAccount lists.
     package static let mountable = "kubernetes.io/enforce-mountable-secrets"
 
     package func fill(_ write: inout WriteRequest) { keepNames(&write.object) }

@@ -49,7 +49,7 @@ final class ClientDismissal: Sendable {
 
     private func leaderFound() { state.withLock { $0.task.take() }?.cancel() }
 
-    /// Until there is a leader, which cancels the task.
+    /// Asks the clients to reconnect, at growing intervals. The task is cancelled when there is a leader again.
     private func run() async {
         var pause = Self.grace
         while true {

@@ -18,7 +18,8 @@ package struct ClusterRecord: Hashable, Sendable {
 
     static func path(_ identityDirectory: String) -> String { "\(identityDirectory)/\(fileName)" }
 
-    /// nil: no cluster was founded with this identity, or by a program that did not record it.
+    /// Reads the record; nil if no cluster was founded with this identity, or if the founding program did not record
+    /// it.
     package init?(_ identityDirectory: String) throws {
         let path = Self.path(identityDirectory)
         guard PrivateFile.exists(path) else { return nil }

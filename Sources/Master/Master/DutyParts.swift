@@ -17,7 +17,7 @@ struct DutyParts {
     let version: String
     let controllers: ControllerGroup
     let scheduling: SchedulerMetrics
-    /// nil: values are stored as they are.
+    /// The encryption of stored values; nil if they are stored unencrypted.
     let encryption: ValueEncryption?
     let group: any EventLoopGroup
     let logger: Logger
@@ -30,7 +30,7 @@ struct DutyParts {
         }
     }
 
-    /// nil: this master is configured without it.
+    /// Creates a duty; nil if this master is configured without it.
     private func make(_ name: DutyName) throws -> (any Duty)? {
         switch name {
         case .controllers: controllers

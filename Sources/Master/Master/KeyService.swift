@@ -12,7 +12,7 @@ package struct KeyService: Sendable {
     package static let sender = "system:tern-keys"
 
     private let directory: String
-    /// Since the start of this process.
+    /// The keys that this process has used since it started.
     package let used: [ClusterKey: KeyFacts]
     /// Starts the program again; nil: the operator must do it.
     private let restart: (@Sendable () -> Void)?

@@ -26,7 +26,7 @@ package final class MasterNode: Sendable {
     private let replica: Replica
     private let server: APIServer
     private let outsideTokens: OpenIDTokens
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil for the default, Node and then RBAC.
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
     private let serving: ServingCertificate
@@ -38,9 +38,9 @@ package final class MasterNode: Sendable {
     private let duties: Duties
     private let record: ClusterRecordKeeper
     private let peers: MasterPeers
-    /// nil: requests are not traced.
+    /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
-    /// nil: values are stored as they are.
+    /// The encryption of stored values; nil if they are stored unencrypted.
     private let encryption: ValueEncryption?
     private let keyCheck = KeyCheck()
     private let dismissal: ClientDismissal

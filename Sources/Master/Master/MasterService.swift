@@ -118,7 +118,7 @@ struct MasterService: HTTPService {
         return settings
     }
 
-    /// With the keys that nodes trust and use from now on.
+    /// The cluster settings for nodes, including the keys that they must trust and use from now on.
     private var settingsTree: JSON {
         var tree = settings.tree
         tree[NodeKeys.authorities] = .string(authority)

@@ -32,8 +32,8 @@ final class ServingCertificate: Sendable {
     /// Names beside this master's own.
     var names: ControlPlaneNames { shown.withLock { $0 } }
 
-    /// On return, the certificate has the names from this master's local store, even if there is no leader yet. Clients
-    /// that connect at once must find the name that they use.
+    /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if
+    /// there is no leader yet, because clients that connect at once must find the name that they use.
     func follow(_ server: APIServer) {
         let reader = server.objects.reader()
         if let known = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {

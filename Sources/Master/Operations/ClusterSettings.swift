@@ -13,7 +13,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var dnsAddress = "10.96.0.10"
     package var clusterDomain = "cluster.local"
     package var podNetwork = "10.244.0.0/16"
-    /// Of clusters with IPv4 alone. The others have one for each family.
+    /// The prefix length of a node's pod range. This default is for IPv4-only clusters; others have one for each
+    /// family.
     package var nodePrefix = "24"
     package var nodePrefixV4 = "24"
     package var nodePrefixV6 = "64"
@@ -52,7 +53,7 @@ package struct ClusterSettings: Hashable, Sendable {
         "seccomp-default", "pod-max-pids"
     ]
 
-    /// Without a value: `--name`, or `--no-name`.
+    /// The flags without a value: `--name` or `--no-name`.
     private static let switches: Set<String> = ["network-policy", "proxy", "seccomp-default"]
     /// Those that need not be the same on all workers.
     private static let recommendedNames: Set<String> = ["seccomp-default", "pod-max-pids"]

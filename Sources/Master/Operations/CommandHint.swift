@@ -11,7 +11,7 @@ package enum CommandHint {
         "etcd-snapshot": "tern backup"
     ]
 
-    /// nil: nothing is similar.
+    /// The command that the user probably meant; nil if none is similar.
     package static func meant(_ word: String, among names: [String]) -> String? {
         if let habit = habits[word] { return habit }
         let part = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {

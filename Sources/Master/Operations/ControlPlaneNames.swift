@@ -43,7 +43,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
         ]
     }
 
-    /// `HOST` or `HOST:PORT`; empty: none.
+    /// Sets the endpoint from `HOST` or `HOST:PORT`. An empty string removes it.
     package mutating func use(endpoint text: String) throws(ControlPlaneNameError) {
         guard !text.isEmpty else { return (endpoint, endpointHost) = (nil, nil) }
         let (host, port) = Self.split(text)
@@ -74,7 +74,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     }
 
     private var all: [String] { (endpointHost.map { [$0] } ?? []) + further }
-    /// As they are in a certificate.
+    /// The names that are not IP addresses, for a certificate's DNS names.
     package var dnsNames: [String] { all.filter { IPAddress($0) == nil } }
     package var addresses: [String] { all.compactMap { IPAddress($0)?.description } }
 
@@ -90,7 +90,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
         return Names.dnsSubdomain(name).isEmpty
     }
 
-    /// An IPv6 address without a port may stand without brackets. The port is empty where there is none.
+    /// Splits `HOST[:PORT]`; the port is empty if there is none. An IPv6 address without a port needs no brackets.
     private static func split(_ text: String) -> (host: String, port: String) {
         if IPAddress(text) != nil { return (text, "") }
         guard let colon = text.lastIndex(of: ":"), !text.hasSuffix("]") else { return (unbracketed(text), "") }

@@ -14,7 +14,7 @@ package struct DashboardGate: Sendable {
 
     package struct Request: Sendable {
         package var method = "GET"
-        /// As received, with the query.
+        /// The request's path and query, as received.
         package var target: String
         package var host: String?
         package var cookie: String?
@@ -40,7 +40,7 @@ package struct DashboardGate: Sendable {
         cookieName = "tern-\(key.prefix(4))"
     }
 
-    /// For the answer to a request that enters. No other site's request carries it.
+    /// The cookie that is set when a request presents the key. Browsers do not send it with requests from other sites.
     package var cookie: String { "\(cookieName)=\(key); Path=/; HttpOnly; SameSite=Strict" }
 
     package func judge(_ request: Request) -> Verdict {

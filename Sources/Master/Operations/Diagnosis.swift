@@ -5,7 +5,7 @@ import API
 /// The result of one check.
 package struct Finding: Hashable, Sendable {
     package var subject: String
-    /// nil: the check found no problem.
+    /// The problem; nil if the check found none.
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
@@ -23,7 +23,7 @@ package struct Finding: Hashable, Sendable {
 package struct MasterFacts: Sendable {
     package var name: String
     package var host: String
-    /// nil: it does not answer.
+    /// The master's metrics; nil if it does not answer.
     package var metrics: MetricsText?
     /// The body of `/readyz` when that is not 200.
     package var unready: String?

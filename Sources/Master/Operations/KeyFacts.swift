@@ -60,7 +60,7 @@ package struct KeyFacts: Hashable, Sendable {
 }
 
 extension [ClusterKey: KeyFacts] {
-    /// nil: a part is missing.
+    /// Parses the facts of all cluster keys; nil if those of any key are missing.
     package init?(_ tree: JSON) {
         self = [:]
         for key in ClusterKey.allCases {

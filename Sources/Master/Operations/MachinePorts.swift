@@ -6,7 +6,7 @@ package struct MachinePorts: Hashable, Sendable {
     /// The programs whose commands are known.
     package enum Firewall: Sendable { case ufw, firewalld }
 
-    /// As ufw and firewalld write them: `6443/tcp`.
+    /// The ports in the notation of ufw and firewalld: `6443/tcp`.
     package var ports: [String]
 
     package init(_ ports: [String]) { self.ports = ports }

@@ -4,7 +4,7 @@ import API
 
 package struct PastObject: Hashable, Sendable {
     package var resource: GroupVersionResource
-    /// With kind and apiVersion.
+    /// The object, including its kind and apiVersion.
     package var tree: JSON
 
     package init(resource: GroupVersionResource, tree: JSON) {

@@ -149,7 +149,7 @@ package struct PodTrace: Sendable {
 
     // MARK: Result
 
-    /// From the client's request to the last step, while every time is exact; nil: the pod is not ready.
+    /// The time from the client's request until the pod was ready; nil if it is not ready or the times are rounded.
     package var readySeconds: Double? {
         guard
             pod["status", "conditions"]?.elements.contains(where: { $0["type"] == "Ready" && $0["status"] == "True" })

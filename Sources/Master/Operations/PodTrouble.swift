@@ -37,7 +37,7 @@ package struct PodTrouble: Sendable {
 
     private var describe: String { kubectl("describe pod \(pod.name)") }
 
-    /// nil: the pod runs, has ended as it should, or is on its way.
+    /// The pod's problem; nil if it runs, has ended normally or is still starting.
     package var finding: Finding? {
         if pod.isBeingDeleted { return ending }
         let phase = pod["status", "phase"]?.string ?? "Pending"
@@ -153,7 +153,8 @@ package struct PodTrouble: Sendable {
         return kubectl("set image \(owner) \(container)=IMAGE")
     }
 
-    /// As kubectl names it. The name of a ReplicaSet that a Deployment made ends with a hash.
+    /// The pod's owner as kubectl names it. A ReplicaSet whose name ends with the template hash is shown as its
+    /// Deployment.
     private var owner: String {
         guard let reference = pod["metadata", "ownerReferences"]?.elements.first(where: { $0["controller"] == true }),
             let kind = reference["kind"]?.string?.lowercased(), let name = reference["name"]?.string

@@ -5,7 +5,7 @@ package struct ProgramVersion: Hashable, Comparable, Sendable, CustomStringConve
     /// Kubernetes' version and Tern's own number.
     private var numbers: [Int]
 
-    /// nil: this is no such version.
+    /// Parses a version such as `v1.36.0+tern.2`; nil for any other form.
     package init?(_ text: String) {
         guard let match = text.wholeMatch(of: #/v(\d{1,9})\.(\d{1,9})\.(\d{1,9})\+tern\.(\d{1,9})/#) else { return nil }
         description = text

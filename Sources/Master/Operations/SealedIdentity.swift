@@ -14,7 +14,7 @@ package enum SealedIdentity {
     package static let files = [
         "ca.crt", "ca.key", "store-ca.crt", "store-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key"
     ]
-    /// The configuration with the keys of stored values: clusters from before encryption have none.
+    /// The file with the encryption keys of stored values. Clusters that were created before encryption have none.
     package static let keyFile = "encryption.yaml"
     /// Files that are there in some clusters: `keyFile`, and those of keys that are replaced, or were.
     package static let furtherFiles = [

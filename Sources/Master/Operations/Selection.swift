@@ -10,7 +10,7 @@ package struct SelectionError: Error, Sendable, Hashable, CustomStringConvertibl
 package struct Selection: Sendable {
     private struct Part: Hashable, Sendable {
         var resource: ResourceSchema
-        /// nil: every object.
+        /// The object's name; nil for all objects.
         var name: String?
     }
 

@@ -22,7 +22,7 @@ package struct ServiceFlags: Hashable, Sendable {
 
     private static func variable(_ role: Role) -> String { "TERN_\(role.rawValue.uppercased())_FLAGS" }
 
-    /// nil: the file has no line with flags.
+    /// Parses a service's settings file; nil if it has no line with flags.
     package init?(_ role: Role, file: String) {
         let settings = SettingsFile(file)
         guard let own = settings[Self.variable(role)] else { return nil }

@@ -8,9 +8,9 @@ package struct MemberVersion: Hashable, Sendable {
     package var role: Role
     package var name: String
     package var host: String
-    /// nil: unknown, since it does not answer.
+    /// The member's version; nil if it does not answer.
     package var version: ProgramVersion?
-    /// nil: unknown, since it does not answer or its program reports no commit.
+    /// The member's build; nil if it does not answer or reports no commit.
     package var build: ProgramBuild?
     /// The member could not be asked for its commit: its version alone tells whether it is done.
     package var isSilent = false
@@ -28,7 +28,7 @@ package struct MemberVersion: Hashable, Sendable {
         self.isLeader = isLeader
     }
 
-    /// Of a Node object.
+    /// Reads a worker's version from its Node.
     package init(node: JSON) {
         let addresses = node["status", "addresses"]?.elements ?? []
         let address = addresses.first { $0["type"]?.string == "InternalIP" }?["address"]?.string
@@ -37,7 +37,7 @@ package struct MemberVersion: Hashable, Sendable {
 }
 
 extension MetricsText {
-    /// The commit in `kubernetes_build_info`; nil: the program reports none.
+    /// The commit in `kubernetes_build_info`; nil if the program reports none.
     package var build: ProgramBuild? {
         samples["kubernetes_build_info"]?.first.flatMap { ProgramBuild(metricLabels: $0.labels) }
     }

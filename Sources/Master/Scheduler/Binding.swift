@@ -102,7 +102,7 @@ struct Binding: Sendable {
         }
     }
 
-    /// A write that fails is tried again with the pod's next turn.
+    /// Runs a write and ignores a failure: the write is repeated when the pod is next scheduled.
     private func attempt(_ write: () async throws -> Void) async {
         do { try await write() } catch { return }
     }

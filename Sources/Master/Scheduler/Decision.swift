@@ -68,8 +68,8 @@ package enum Decider {
         return .node(snapshot.slots[best(cycle, feasible, snapshot, using: &random)].view.name)
     }
 
-    /// In a large cluster the search begins at another node for each pod, so that the limit `feasibleNodesMax` favours
-    /// no node.
+    /// The index of the node at which the search begins. In a large cluster it differs by pod, so that the limit
+    /// `feasibleNodesMax` favours no node.
     private static func start(_ pod: SchedulingPod, _ count: Int) -> Int {
         guard count > feasibleNodesMax else { return 0 }
         return pod.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF } % count

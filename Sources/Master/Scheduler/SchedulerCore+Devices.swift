@@ -3,7 +3,7 @@
 import API
 
 extension SchedulerCore {
-    /// From the cache, or the answer to a write of the scheduler, which may come first.
+    /// Records a claim from the informer, or from the response to the scheduler's own write, which may arrive first.
     package mutating func apply(deviceClaim claim: DeviceClaim, now: Int64) {
         let old = snapshot.devices.claims[claim.key]
         guard snapshot.devices.set(claim) else { return }

@@ -69,7 +69,7 @@ package struct SchedulerCore: Sendable {
         forget(key, now: now)
     }
 
-    /// The next decision, nil when no pod's turn is now.
+    /// The next scheduling decision; nil if no pod is due.
     package mutating func next(now: Int64, using random: inout some RandomNumberGenerator) -> Attempt? {
         while let key = queue.next(now: now) {
             guard let pod = waiting[key] else {
@@ -114,8 +114,8 @@ package struct SchedulerCore: Sendable {
         return nil
     }
 
-    /// For a pod that no node took: the search for pods that would have to go, as things stand now. nil when the pod
-    /// has a node or is gone, or when a node would take it by now; then it has its turn at once.
+    /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
+    /// is gone, or if it fits a node by now; in the last case it is queued again at once.
     package mutating func search(for pod: SchedulingPod) -> PreemptionSearch? {
         guard let current = waiting[pod.key], current.uid == pod.uid, assumed[pod.key] == nil else { return nil }
         let cycle = Cycle(current, snapshot)

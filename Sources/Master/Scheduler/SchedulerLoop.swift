@@ -15,7 +15,7 @@ package struct SchedulerOptions: Sendable {
     package var writesMax = 128
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
-    /// For metrics.
+    /// Receives measurements for the metrics.
     package var measure: @Sendable (SchedulerMeasure) -> Void = { _ in }
 
     package init(identity: String, now: @escaping @Sendable () -> Int64 = { Int64(Timestamp.nowSeconds() * 1000) }) {

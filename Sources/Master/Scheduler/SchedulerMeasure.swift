@@ -5,7 +5,7 @@ package enum SchedulerMeasure: Sendable {
 
     /// The duration of the search for a node.
     case algorithm(Duration)
-    /// From the beginning of that search to the end of its writes.
+    /// The result and duration of a scheduling attempt, from the start of its search to the end of its writes.
     case attempt(Result, Duration)
     /// A pod was scheduled: its total waiting time and its number of attempts.
     case scheduled(after: Duration, attempts: Int)
@@ -13,7 +13,7 @@ package enum SchedulerMeasure: Sendable {
     case volumes(Duration)
 }
 
-/// Since when pods wait, by their uids.
+/// The time since which each pod has been waiting, by uid.
 struct WaitingTimes: Sendable {
     private struct Wait {
         var since: ContinuousClock.Instant

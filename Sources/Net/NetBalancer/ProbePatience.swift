@@ -5,7 +5,7 @@ import NIOCore
 package struct ProbePatience: Sendable {
     /// A backend that needs this many times longer than usual is frozen.
     package static let factor: Int64 = 10
-    /// Only the last rounds with an answer count.
+    /// The number of recent answered rounds that are considered.
     package static let roundsMax = 8
 
     private let shortest: TimeAmount

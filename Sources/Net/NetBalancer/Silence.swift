@@ -21,7 +21,7 @@ package final class Silence: Sendable {
         if since.load(ordering: .relaxed) != 0 { since.store(0, ordering: .relaxed) }
     }
 
-    /// Since when an answer is owed.
+    /// The time since which a response has been outstanding; nil if none is.
     package var owedSince: NIODeadline? {
         let value = since.load(ordering: .relaxed)
         return value == 0 ? nil : .uptimeNanoseconds(value)

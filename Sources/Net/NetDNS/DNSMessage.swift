@@ -202,7 +202,7 @@ package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion) -> [UInt8] {
     return writer.bytes
 }
 
-/// The same on behalf of a client's query: with its flags, but without its options (cookies, its subnet).
+/// Encodes a query on behalf of a client: with the client's flags, but without its options (cookies, its subnet).
 package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion, onBehalfOf query: DNSQuery) -> [UInt8] {
     var bytes = encodeDNSQuery(id: id, question)
     if query.checkingDisabled { bytes[3] |= 0x10 }

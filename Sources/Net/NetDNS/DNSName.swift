@@ -9,7 +9,7 @@ package struct DNSName: Hashable, Sendable, CustomStringConvertible {
     /// Lower-case labels, first to last, without the root.
     package let labels: [String]
 
-    /// From labels; nil when a label is empty or too long, or the whole too long.
+    /// A name from its labels; nil if a label is empty or too long, or if the whole name is too long.
     package init?(labels: [String]) {
         guard labels.allSatisfy({ !$0.isEmpty && $0.utf8.count <= Self.labelBytesMax }) else { return nil }
         guard labels.reduce(1, { $0 + 1 + $1.utf8.count }) <= Self.wireBytesMax else { return nil }
@@ -22,7 +22,7 @@ package struct DNSName: Hashable, Sendable, CustomStringConvertible {
         return String(decoding: label.utf8.map { (0x41...0x5a).contains($0) ? $0 + 0x20 : $0 }, as: UTF8.self)
     }
 
-    /// From text such as `web.default.svc.cluster.local` with or without the final dot.
+    /// Parses a name such as `web.default.svc.cluster.local`, with or without the final dot.
     package init?(_ text: String) {
         let trimmed = text.hasSuffix(".") ? String(text.dropLast()) : text
         let labels =

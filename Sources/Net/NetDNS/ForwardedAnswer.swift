@@ -94,7 +94,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
 
     private func end(of kept: Int) -> Int { kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound }
 
-    /// The answers of types that are valid on their own: addresses, aliases, texts.
+    /// The answer records of the types that are valid on their own: A, AAAA, CNAME and TXT.
     package var answers: [DNSRecord] {
         records.filter { $0.section == 1 }.compactMap { _, record in
             let content = Array(bytes[record.data])

@@ -10,7 +10,7 @@ final class GRPCCallQueue: ChannelInboundHandler {
     /// Opens the call's stream, and tells when that is closed or could not be opened.
     typealias Open = @Sendable (GRPCCall) -> EventLoopFuture<Void>
 
-    /// Until the server names another limit; NIOHTTP2 begins with the same.
+    /// The limit on concurrent streams until the server sends its own. NIOHTTP2 starts with the same value.
     private static let streamsMaxAtFirst = 100
 
     private var streamsMax = GRPCCallQueue.streamsMaxAtFirst

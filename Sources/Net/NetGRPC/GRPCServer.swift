@@ -234,5 +234,5 @@ private final class GRPCServerNegotiation: ChannelInboundHandler, RemovableChann
     }
 }
 
-/// For logs.
+/// The remote address of a channel, for logs.
 func address(of channel: (any Channel)?) -> String { channel?.remoteAddress.map { "\($0)" } ?? "unknown" }

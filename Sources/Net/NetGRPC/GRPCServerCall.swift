@@ -218,8 +218,8 @@ package final class GRPCServerCall: Sendable {
         eventLoop.execute { self.deliver() }
     }
 
-    /// For a call that stays open while it waits for others: its received bytes no longer count for the client's
-    /// window.
+    /// Stops counting the call's received bytes against the client's flow-control window. For calls that stay open
+    /// while they wait for others.
     package func releaseInput() {
         state.withLock { $0.isReleased = true }
         onLoop { self.stream.value.readIfNeeded() }

@@ -202,7 +202,7 @@ final class GRPCServerConnection: ChannelDuplexHandler {
         context?.close(promise: nil)
     }
 
-    /// False: more bytes are needed.
+    /// Handles the next frame. Returns false if more bytes are needed.
     private func receiveFrame() throws -> Bool {
         guard hasPreface else { return try receivePreface() }
         guard let head = input.head else { return false }

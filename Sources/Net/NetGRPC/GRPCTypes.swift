@@ -39,7 +39,7 @@ package enum GRPCTarget: Sendable {
 /// Settings of a `GRPCChannel`.
 package struct GRPCChannelConfiguration: Sendable {
     package var connectTimeout: TimeAmount = .seconds(5)
-    /// For a call with one answer that has no timeout of its own.
+    /// The timeout of a unary call that has none of its own.
     package var callTimeout: TimeAmount = .seconds(10)
     package var messageBytesMax = 16 << 20
     /// Bytes of received messages of one call that wait for their reader before reading stops.
@@ -47,7 +47,8 @@ package struct GRPCChannelConfiguration: Sendable {
     package var windowBytes = 1 << 20
     /// HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
     package var controlFramesMax = 100_000
-    /// PING while calls are open; a dead peer is found in the sum of both. nil sends none.
+    /// The interval of PINGs while calls are open; nil sends none. A dead peer is detected after this interval plus the
+    /// PING timeout.
     package var pingInterval: TimeAmount? = .seconds(10)
     package var pingTimeout: TimeAmount = .seconds(10)
     /// Resolves names to addresses, made for each dial, on its loop. nil: the system's resolver.

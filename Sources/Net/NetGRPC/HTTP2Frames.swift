@@ -54,7 +54,7 @@ struct HTTP2FrameHead {
     var flags: UInt8
     var stream: UInt32
 
-    /// nil: the head is not complete.
+    /// Reads a frame header without consuming it; nil if it is incomplete.
     init?(_ buffer: ByteBuffer) {
         let at = buffer.readerIndex
         guard let word: UInt32 = buffer.getInteger(at: at), let flags: UInt8 = buffer.getInteger(at: at + 4),
@@ -135,7 +135,7 @@ struct HTTP2Limit {
 /// table (RFC 7541 §6.2.1) and then sent by index. A client with a smaller table gets them in full.
 struct AnswerFields {
     private var table: [String] = []
-    /// The client has a smaller table: it was told that the table is empty from now on (RFC 7541 §4.2).
+    /// Whether the dynamic table is disabled, because the client allows only a smaller one (RFC 7541 §4.2).
     private var isWithoutTable = false
 
     /// Called before the first field of a block.
@@ -153,7 +153,7 @@ struct AnswerFields {
 
     mutating func writeOK(_ buffer: inout ByteBuffer) { field(0, "grpc-status", "0", &buffer) }
 
-    /// `name`: its index in the static table; 0 when it has none.
+    /// Writes one header field. `name` is its index in the static table, or 0 if it has none.
     private mutating func field(
         _ name: UInt8, _ text: String, _ value: String, _ buffer: inout ByteBuffer
     ) {

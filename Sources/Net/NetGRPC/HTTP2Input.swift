@@ -15,7 +15,7 @@ package struct HTTP2Input {
     /// Releases an empty buffer, so that only parts of it that are still in use keep its memory.
     package mutating func letGo() { if bytes.readableBytes == 0 { bytes = ByteBuffer() } }
 
-    /// nil: the head is not complete.
+    /// The header of the next frame; nil if it is incomplete.
     var head: HTTP2FrameHead? { HTTP2FrameHead(bytes) }
 
     /// The body of a frame with this head; nil: it is not complete.

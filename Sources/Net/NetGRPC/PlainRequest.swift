@@ -26,7 +26,7 @@ package struct PlainRequest: Sendable {
         self.response = response
     }
 
-    /// To be called once, from any thread.
+    /// Sends the response. Call it once, from any thread.
     package func answer(_ answer: PlainAnswer) { response.send(answer) }
 }
 
@@ -51,7 +51,7 @@ package struct PlainAnswer: Sendable {
 /// is to be called on `eventLoop`.
 package protocol PlainResponse: Sendable {
     var eventLoop: any EventLoop { get }
-    /// From any thread.
+    /// Sends the response. May be called from any thread.
     func send(_ answer: PlainAnswer)
     func begin(status: Int, contentType: String)
     func write(_ bytes: [UInt8])

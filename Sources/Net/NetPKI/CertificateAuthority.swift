@@ -69,7 +69,7 @@ package struct CertificateAuthority: Sendable {
         return try CertificateAuthority(certificatePEM: pemText(made), keyPEM: key.pemRepresentation)
     }
 
-    /// Reads a CA from its two PEM texts. The key decides which certificate is the CA's own.
+    /// Reads a CA from its certificates and key in PEM. The key decides which certificate is the CA's own.
     package init(certificatePEM: String, keyPEM: String) throws(PKIError) {
         var all: [Certificate] = []
         for der in try pemCertificates(certificatePEM) { all.append(try readCertificate(der: der)) }
@@ -91,7 +91,7 @@ package struct CertificateAuthority: Sendable {
         return IssuedCertificate(certificatePEM: pem, keyPEM: key.pemRepresentation)
     }
 
-    /// The same with an RSA key in the form PKCS#1, which client libraries of every language read.
+    /// Issues a certificate with a new RSA key in PKCS#1 form, which client libraries of every language can read.
     package func issueRSA(
         _ spec: CertificateSpec, now: Int64 = wallClockSeconds()
     ) throws(PKIError) -> IssuedCertificate {
@@ -106,7 +106,7 @@ package struct CertificateAuthority: Sendable {
     /// The certificate of this CA alone.
     package var ownPEM: String { pemText(certificate) }
 
-    /// False: another CA is above it.
+    /// Whether this is a root CA, rather than one that another CA signed.
     package var isSelfSigned: Bool { signs(certificate, certificate) }
 
     /// Cross-signs this CA with `older`. A server sends the result with its own certificate, so that clients that trust

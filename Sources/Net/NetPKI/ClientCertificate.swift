@@ -9,7 +9,7 @@ import X509
 package struct ClientCertificate: Sendable, Equatable {
     package var commonName: String
     package var organizations: [String]
-    /// UIDs of the user; a certificate that is valid for a user has one or none.
+    /// The user's UIDs. A certificate that is valid for a user has at most one.
     package var userIDs: [String]
     package var dnsNames: [String]
     package var ipAddresses: [String]

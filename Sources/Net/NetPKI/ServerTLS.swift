@@ -8,7 +8,7 @@ import Synchronization
 
 /// Whether a listener asks its clients for certificates, and how it treats bad ones.
 package enum ClientCertificatePolicy: Sendable {
-    /// Not asked for.
+    /// The server does not request a client certificate.
     case none
     /// A client may show one; a bad one leaves the client without identity and `PeerVerdict.failure` says why.
     case optional
@@ -84,7 +84,7 @@ package final class ServerTLS: Sendable {
         current = Mutex(try Self.make(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
-    /// The same from PEM texts.
+    /// Creates the settings from certificates and a key in PEM.
     package convenience init(
         certificatePEM: String, keyPEM: String, clientCAPEM: String? = nil, policy: ClientCertificatePolicy? = nil,
         alpn: [String] = ["h2", "http/1.1"]
@@ -100,7 +100,8 @@ package final class ServerTLS: Sendable {
         current.withLock { $0 = made }
     }
 
-    /// The handler for a new connection and the verdict it will fill in. The handler comes first in the pipeline.
+    /// The TLS handler for a new connection, and the object in which it records the result of verifying the client. The
+    /// handler comes first in the pipeline.
     package func makeHandler() -> (handler: NIOSSLServerHandler, verdict: PeerVerdict) {
         let (context, trust) = current.withLock { ($0.context, $0.trust) }
         let verdict = PeerVerdict()

@@ -37,7 +37,7 @@ package struct SubjectKey: Sendable, Equatable {
         do { self.init(try Certificate.PublicKey(derEncoded: der)) } catch { throw .malformed("public key: \(error)") }
     }
 
-    /// Of a certificate.
+    /// The public key of a DER certificate.
     package init(certificate der: [UInt8]) throws(PKIError) { self.init(try readCertificate(der: der).publicKey) }
 
     /// Whether the key's owner signed the text, as Go's `crypto` signs the text's SHA-256: ECDSA in ASN.1, RSA with

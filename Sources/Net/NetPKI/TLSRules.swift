@@ -43,8 +43,8 @@ package struct TLSRules: Hashable, Sendable {
         self.suites = names
     }
 
-    /// By the names of kube-apiserver and the kubelet; nil or empty: the default. Suites of TLS 1.3 may be named, and
-    /// are always on.
+    /// Parses the flags of kube-apiserver and the kubelet; nil or empty selects the default. TLS 1.3 suites may be
+    /// named, but are always enabled.
     package init(kubernetesMinimum minimum: String?, suites: String?) throws(PKIError) {
         let versions = ["": Version.v12, "VersionTLS12": .v12, "VersionTLS13": .v13]
         guard let version = versions[minimum ?? ""] else {
@@ -80,7 +80,8 @@ package struct TLSRules: Hashable, Sendable {
         "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305": .TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256
     ]
 
-    /// Without forward secrecy or authenticated encryption: only for listeners whose operators name them.
+    /// Suites without forward secrecy or authenticated encryption. A listener offers them only if the operator names
+    /// them.
     private static let older: [String: NIOTLSCipher] = [
         "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA": .TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA,
         "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA": .TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA,
@@ -102,7 +103,8 @@ package struct TLSRules: Hashable, Sendable {
         .TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, .TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256
     ]
 
-    /// Callers also accept older suites unless told otherwise: they do not choose their servers.
+    /// Applies the rules. Unless suites are configured, clients also accept older ones, because they do not choose
+    /// their servers.
     func apply(to configuration: inout TLSConfiguration, isListener: Bool) {
         configuration.minimumTLSVersion = minimum.value
         if maximum != .v13 { configuration.maximumTLSVersion = maximum.value }

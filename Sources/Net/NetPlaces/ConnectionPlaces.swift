@@ -44,7 +44,8 @@ package final class ConnectionPlaces: Sendable {
         state = Mutex(State(hosts: FairPlaces(hosts)))
     }
 
-    /// At most `most` places for one host and for this machine, and twice as many for all other hosts together.
+    /// Allows `most` connections from each remote host and from this machine, and twice as many from all remote hosts
+    /// together.
     package convenience init(_ most: Int) { self.init(hosts: 2 * most, local: most) }
 
     /// Takes a place until the connection is closed. False: its client has none left. `report` gets the client's

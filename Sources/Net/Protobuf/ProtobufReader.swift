@@ -2,7 +2,7 @@
 // fields by number; fields that it does not read are skipped. No I/O. Hostile bytes end in an error, never in a trap or
 // a read outside the message: each tag and length is checked.
 
-/// The reason why bytes are not a protobuf message, or not the expected one. The texts are those of Go's decoder.
+/// The reason why bytes are not a protobuf message, or not the expected one. The messages are those of Go's decoder.
 package struct ProtobufError: Error, Sendable, Hashable, CustomStringConvertible {
     package var message: String
     package var description: String { message }

@@ -74,7 +74,7 @@ extension ProtobufWriter {
         if !value.isEmpty { payload(number, value) }
     }
 
-    /// The same from memory that is valid only during the call.
+    /// Writes a bytes field, unless it is empty. `value` need be valid only during the call.
     package mutating func byteArray(_ number: UInt32, _ value: UnsafeRawBufferPointer) {
         if !value.isEmpty { payload(number, value) }
     }

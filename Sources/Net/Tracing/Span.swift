@@ -13,11 +13,11 @@ package struct Span: Sendable {
     /// The numbers of OTLP's `SpanKind`.
     package enum Kind: UInt64, Sendable { case inside = 1, server = 2 }
 
-    /// Longer texts are cut, since clients choose some of them.
+    /// Longer strings are truncated, since clients choose some of them.
     static let textBytesMax = 256
 
     package var context: TraceContext
-    /// The span that caused this one; 0: none.
+    /// The ID of the parent span; 0 if there is none.
     package var parent: UInt64
     package var name: String
     package var kind: Kind
@@ -25,7 +25,7 @@ package struct Span: Sendable {
     package var start: Double
     package var end: Double
     package var attributes: [(name: String, value: SpanValue)]
-    /// nil: the work succeeded.
+    /// The error message; nil if the work succeeded.
     package var failure: String?
 
     package init(

@@ -61,7 +61,7 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var hugePages: [String: Int64] = [:]
     /// Values for files of cgroup version 2.
     package var files: [String: String] = [:]
-    /// Of a pod's group alone, which the kubelet makes itself; 0: any number.
+    /// The process limit; 0 for no limit. Applies only to a pod's cgroup, which the kubelet creates itself.
     package var processesMax: Int64 = 0
     package init() {}
 
@@ -314,7 +314,7 @@ package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     package var labels: [String: String] = [:]
     package var annotations: [String: String] = [:]
     package var logPath = ""
-    /// As the runtime put them in place; nil when it does not say.
+    /// The resources that the runtime has applied; nil if it does not report them.
     package var resources: ContainerResources?
     /// Mounts that are read-only with everything below them.
     package var recursiveMounts: Set<String> = []

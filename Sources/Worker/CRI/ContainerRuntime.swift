@@ -16,7 +16,7 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
     package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }
     package var description: String { message }
-    /// As Kubernetes prints it in events.
+    /// The error as Kubernetes prints it in events.
     package var rpcDescription: String { "rpc error: code = \(Self.name(code)) desc = \(message)" }
 
     private static let names = [
@@ -55,7 +55,7 @@ package protocol ContainerRuntime: Sendable {
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus
     func containerStats() async throws(RuntimeError) -> [ContainerStats]
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError)
-    /// Tells the runtime a resized pod's amounts. A runtime that does not implement the call counts as told.
+    /// Reports a resized pod's resources to the runtime. Succeeds if the runtime does not implement the call.
     func updateSandbox(
         _ id: String, resources: ContainerResources, overhead: ContainerResources?
     ) async throws(RuntimeError)

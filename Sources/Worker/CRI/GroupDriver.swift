@@ -7,15 +7,15 @@ package enum GroupDriver: String, Sendable, CaseIterable {
     case cgroupfs
     case systemd
 
-    /// From containerd's configuration, as its `Status` shows it in JSON; nil when that says nothing. The default
-    /// runtime counts, and the first of the others where it has no such setting.
+    /// Reads the cgroup driver from containerd's configuration, the JSON in its `Status`; nil if no runtime uses runc's
+    /// shim. The default runtime decides if it uses that shim, or else the first other runtime that does.
     package init?(containerd configuration: String) {
         let settings: JSON
         do throws(JSONError) { settings = try JSON.parse(configuration) } catch { return nil }
         guard let containerd = settings["containerd"], let runtimes = containerd["runtimes"]?.object else { return nil }
         let main = containerd["defaultRuntimeName"]?.string ?? ""
         let names = [main] + runtimes.keys.filter { $0 != main }.sorted()
-        // runc's shim makes groups itself unless it is told otherwise. Other shims have settings of their own.
+        // runc's shim uses cgroupfs unless `SystemdCgroup` is set. Other shims have settings of their own.
         let shims = names.compactMap { containerd["runtimes"]?[$0] }.filter {
             $0["runtimeType"]?.string?.hasPrefix("io.containerd.runc.") == true
         }

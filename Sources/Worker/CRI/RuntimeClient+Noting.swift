@@ -1,7 +1,8 @@
 // Wraps a `RuntimeClient` so that each call is reported, for metrics.
 
 extension RuntimeClient {
-    /// The same client. `note` gets the name of each call that ends (`RunPodSandbox`), its duration and its success.
+    /// A copy of the client that reports each finished call to `note`: its name (`RunPodSandbox`), duration and
+    /// success.
     package func noting(
         _ note: @escaping @Sendable (_ method: String, _ duration: Duration, _ isGood: Bool) -> Void
     ) -> RuntimeClient {

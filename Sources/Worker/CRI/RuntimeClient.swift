@@ -12,7 +12,8 @@ package struct RuntimeClient: ContainerRuntime {
     package static let callSeconds: Int64 = 120
     /// Pods share a pull, and containerd 1.6 never gives up a stalled one: without a limit they would wait for ever.
     static let pullSeconds: Int64 = 3600
-    /// For commands without a limit of their own: hooks end with their container or with the pod's grace period.
+    /// The timeout of commands that have none of their own. Hooks end with their container or with the pod's grace
+    /// period.
     package static let unlimitedSeconds: Int64 = 365 * 86_400
 
     let call: Call

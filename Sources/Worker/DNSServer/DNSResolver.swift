@@ -7,7 +7,7 @@ import Synchronization
 /// A question with what its answer depends on.
 struct DNSRequest: Sendable {
     var query: DNSQuery
-    /// The client's address, by which the slots for forwarded queries are shared.
+    /// The client's address, for sharing the slots for forwarded queries fairly.
     var client: String
     var overTCP: Bool
     var reply: @Sendable ([UInt8]) -> Void
@@ -95,7 +95,8 @@ final class DNSResolver: Sendable {
         }
     }
 
-    /// For an ExternalName service: most clients expect the addresses together with the alias and do not ask again.
+    /// Resolves the target of an ExternalName service. Most clients expect the addresses together with the alias and do
+    /// not ask again.
     private func follow(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
         let question = DNSQuestion(name: target, type: request.query.question.type)
         ask(question, request) { answer, age in
@@ -109,7 +110,8 @@ final class DNSResolver: Sendable {
         }
     }
 
-    /// From the cache, or from upstream. After a truncated answer the client itself asks again over TCP.
+    /// Resolves a question from the cache or from upstream. After a truncated answer the client itself retries over
+    /// TCP.
     private func ask(
         _ question: DNSQuestion, _ request: DNSRequest, _ done: @escaping @Sendable (ForwardedAnswer?, UInt32) -> Void
     ) {

@@ -48,7 +48,7 @@ extension PortRecord {
 package struct ServiceRecord: Hashable, Sendable {
     package var namespace: String
     package var name: String
-    /// At most one of each family; empty for headless services.
+    /// The cluster IPs, at most one of each family; empty for headless services.
     package var clusterAddresses: [HostAddress]
     package var isHeadless: Bool
     package var externalName: String?

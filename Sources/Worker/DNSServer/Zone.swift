@@ -67,7 +67,7 @@ package struct Zone: Sendable {
         }
     }
 
-    /// `key` names the slice itself, `namespace/name`; nil for one that is gone.
+    /// Replaces an EndpointSlice. `key` is its `namespace/name`; `slice` is nil if it was deleted.
     package mutating func set(slice: SliceRecord?, instead old: SliceRecord?, key: String) {
         change(services: Set([old?.service, slice?.service].compactMap(\.self))) { zone in
             if let old { zone.slices[old.service]?[key] = nil }

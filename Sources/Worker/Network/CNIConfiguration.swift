@@ -47,7 +47,7 @@ package enum CNIConfiguration {
         return merged == found ? present : text(merged)
     }
 
-    /// Whether another program or an operator added something. What cannot be read was not written by a worker.
+    /// Whether another program or an operator added something. A file that does not parse was not written by a worker.
     package static func hasAdditions(_ text: String) -> Bool {
         do {
             let found = try JSON.parse(text)

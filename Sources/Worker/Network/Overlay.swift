@@ -12,7 +12,7 @@ package enum OverlayBackend: String, Sendable, CaseIterable {
     /// Another program connects the pods.
     case foreign = "none"
 
-    /// For messages about a wrong one.
+    /// The valid names, for error messages.
     package static let names = "vxlan, host-gw or none"
 }
 
@@ -215,7 +215,7 @@ package final class Overlay {
         var address: IPAddress
         var mac: [UInt8]
         var device: UInt32
-        /// Of the tunnel that ends there.
+        /// The number of the tunnel that ends at this neighbour.
         var number: UInt32 = 0
     }
 

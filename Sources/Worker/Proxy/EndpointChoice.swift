@@ -2,9 +2,10 @@
 // topology hints and terminating endpoints. No I/O.
 
 package struct EndpointChoice: Hashable, Sendable {
-    /// For policy `Cluster`, and for pods and nodes under policy `Local` from outside.
+    /// The endpoints for the traffic policy `Cluster`. Pods and nodes also use them when the external policy is
+    /// `Local`.
     package var cluster: [ProxyEndpoint]
-    /// For policy `Local`.
+    /// The endpoints for the traffic policy `Local`.
     package var local: [ProxyEndpoint]
     /// The service has a usable endpoint somewhere, if not here.
     package var isServedSomewhere: Bool { !cluster.isEmpty || !local.isEmpty }

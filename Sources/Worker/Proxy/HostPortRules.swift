@@ -7,7 +7,7 @@ import Network
 /// A host port of one pod.
 package struct HostPortRule: Hashable, Sendable {
     package var transport: TransportProtocol
-    /// nil: every address of the node.
+    /// The address to match; nil for every address of the node.
     package var hostAddress: IPAddress?
     package var hostPort: UInt16
     package var podAddress: IPAddress

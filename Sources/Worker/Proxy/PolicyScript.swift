@@ -60,8 +60,8 @@ private struct PolicyTable {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// Without these messages (solicitations and advertisements of routers and neighbours) pod and node do not find
-    /// each other. Connection tracking does not know them.
+    /// Accepts router and neighbour solicitations and advertisements, without which pod and node cannot find each
+    /// other. Connection tracking does not cover them.
     private var neighbourDiscovery: [String] {
         family == .v6 ? ["    icmpv6 type { 133, 134, 135, 136 } accept"] : []
     }
@@ -92,7 +92,7 @@ private struct PolicyTable {
         ]
     }
 
-    /// Only addresses and ranges of the family get into a script, whatever stood in the text.
+    /// The valid addresses and ranges of this family among `texts`. Nothing else may get into a script.
     private func ranges(_ texts: [String]) -> [String] {
         texts.compactMap { text in
             let address = IPAddress(text).map { CIDR($0) }

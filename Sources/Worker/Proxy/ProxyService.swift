@@ -33,7 +33,7 @@ package struct PortKey: Hashable, Comparable, Sendable {
 package struct ServicePort: Hashable, Sendable {
     package var key: PortKey
     package var port: UInt16
-    /// 0: none.
+    /// The node port; 0 if there is none.
     package var nodePort: UInt16
 }
 
@@ -47,13 +47,14 @@ package struct ProxyService: Hashable, Sendable {
     package var balancerAddresses: [IPAddress]
     /// Those of them that workers announce.
     package var announcedAddresses: [IPAddress]
-    /// Only these may use the balancer's addresses; empty: all clients. Ranges of one family leave the other one open.
+    /// The clients that may use the load balancer's addresses; empty for all. Ranges of one family leave the other
+    /// family open.
     package var sourceRanges: [CIDR]
     package var keepsExternalLocal: Bool
     package var keepsInternalLocal: Bool
-    /// Seconds of ClientIP affinity; 0: none.
+    /// The duration of ClientIP affinity; 0 if there is none.
     package var affinitySeconds: UInt32
-    /// 0: none.
+    /// The node port for health checks; 0 if there is none.
     package var healthCheckNodePort: UInt16
     package var ports: [ServicePort]
 

@@ -41,8 +41,7 @@ enum RuleExpression {
     enum Register {
         /// 16 bytes each.
         case first, second
-        /// In the first register and those after it, which are one row of 4-byte words: behind so many addresses and
-        /// words.
+        /// A position in the registers, which form one row of 4-byte words: after this many addresses and words.
         case behind(addresses: Int = 0, words: Int = 0)
 
         func number(_ family: IPFamily) -> UInt32 {
@@ -55,7 +54,7 @@ enum RuleExpression {
     }
     enum Field {
         case source, destination, destinationPort
-        /// In which header, from which byte, how many.
+        /// The field's location in a packet: its header, offset and length.
         func place(_ family: IPFamily) -> (base: UInt32, offset: UInt32, length: UInt32) {
             let length = UInt32(family.addressBytes)
             let start: UInt32 = family == .v4 ? 12 : 8

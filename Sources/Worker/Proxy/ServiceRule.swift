@@ -18,7 +18,7 @@ package struct ServiceTarget: Hashable, Comparable, Sendable, CustomStringConver
     package var description: String { "\(address.host):\(port)" }
 
     var portBytes: [UInt8] { [UInt8(port >> 8), UInt8(port & 0xff)] }
-    /// As the value of a map.
+    /// The target, encoded as the value of an nftables map.
     var bytes: [UInt8] { address.bytes + portBytes + [0, 0] }
 }
 
@@ -42,7 +42,7 @@ package enum ServiceRule: Hashable, Sendable {
     case spread(TransportProtocol, [ServiceTarget])
     /// A client that this set remembers goes on in the chain.
     case returning(set: String, chain: String)
-    /// One of these chains takes the connection.
+    /// Sends the connection to one of these chains.
     case choose([String])
     case remember(set: String, seconds: UInt32)
 

@@ -61,7 +61,7 @@ package struct ReservedPlaces: Sendable {
 /// The node that the rules are for, as one address family sees it.
 package struct ProxyPlace: Sendable {
     package var node: String
-    /// nil: the node has none of the family.
+    /// The node's address in this family; nil if it has none.
     package var nodeAddress: IPAddress?
     /// Its family is that of all the rules.
     package var podNetwork: CIDR
@@ -148,7 +148,7 @@ package struct ServiceRules: Hashable, Sendable {
         .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
     }
 
-    /// The same rules, with endpoints at the places that they have in `old`.
+    /// The same rules, with each endpoint at the index that it has in `old` where possible.
     func placed(like old: Self) -> Self {
         var rules = self
         for (key, value) in elements {

@@ -10,7 +10,7 @@ package enum ServiceMap: String, CaseIterable, Sendable {
     case services, nodePorts = "node-ports"
     /// Services without endpoints: packets to them are refused or dropped.
     case silentServices = "silent-services", silentNodePorts = "silent-node-ports"
-    /// Only some sources may use these.
+    /// The Services that only certain sources may use.
     case guardedServices = "guarded-services"
     case clusterAddresses = "cluster-addresses"
     /// Addresses of load balancers for which workers answer.

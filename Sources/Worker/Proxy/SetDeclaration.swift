@@ -36,7 +36,7 @@ struct SetDeclaration {
         out.attribute(NFTA_SET_USERDATA.rawValue, notes(out.family))
     }
 
-    /// For the program that prints the set. Each note is a type, a length and a value.
+    /// The set's user data, which `nft` needs to print it. Each note is a type, a length and a value.
     private func notes(_ family: IPFamily) -> [UInt8] {
         let order = key.count == 1 ? UInt32(key[0].kind(family).order) : 0
         let keyOrder = KeyPart.note(0, order)

@@ -11,7 +11,7 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
     package enum Front: String, Sendable { case cluster, external, nodePort = "node-port" }
 
     package var front: Front
-    /// Of the endpoints; at least 1.
+    /// The number of endpoints; at least 1.
     package var count: Int
 
     package static func < (left: Self, right: Self) -> Bool {
@@ -60,8 +60,8 @@ enum EndpointMap: String, CaseIterable, Sendable {
 }
 
 extension [ServiceTarget] {
-    /// The same endpoints, with those that also are in `old` at their places there as far as possible: only the others
-    /// change in the kernel's map. Each endpoint stands here once.
+    /// The endpoints, reordered so that those in `old` keep their index where possible. Only the others then change in
+    /// the kernel's map. The list must have no duplicates.
     package func placed(like old: [ServiceTarget]) -> [ServiceTarget] {
         let (present, before) = (Set(self), Set(old))
         let kept = old.map { present.contains($0) ? $0 : nil }

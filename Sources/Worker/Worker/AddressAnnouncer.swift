@@ -14,7 +14,7 @@ package struct AnnouncedAddresses: Hashable, Sendable {
     package var known: Set<IPAddress>
     /// Those that this node can serve.
     package var served: Set<IPAddress>
-    /// false: other nodes should take over, where there are any.
+    /// False if other nodes should take over where they can.
     package var isPreferred: Bool
 
     package init(known: Set<IPAddress> = [], served: Set<IPAddress> = [], isPreferred: Bool = true) {
@@ -51,7 +51,7 @@ package final class AddressAnnouncer: Sendable {
 
     package func set(_ addresses: AnnouncedAddresses) { mailbox.change { $0.addresses = addresses } }
 
-    /// Gives every address to other workers; returns when they have been told.
+    /// Hands every address over to other workers, and returns once they have been notified.
     package func stop() {
         mailbox.change { $0.isStopped = true }
         let running = thread.withLock { thread in
@@ -122,7 +122,7 @@ private final class AnnouncerLoop {
     private var arranged = AnnouncedAddresses()
     private var nextLook: Int64 = 0
     private var lastError = ""
-    /// Since when an address has a second user; nil after that was reported.
+    /// The time since which another machine has also used an address; nil once that was reported.
     private var conflicts: [IPAddress: Int64?] = [:]
 
     init(_ mailbox: Mailbox, _ nodeAddress: IPAddress, _ logger: Logger) {

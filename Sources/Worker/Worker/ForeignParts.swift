@@ -34,7 +34,7 @@ package struct ForeignParts: Sendable {
         if !tables.isEmpty { try NFTables().remove(tables, configuration.network.families) }
     }
 
-    /// Why the node cannot have pods yet; nil: another program has told the runtime how to connect them.
+    /// The reason why the node cannot run pods yet; nil once another program has written a CNI configuration.
     package var problem: String? {
         let isTold = Files.names(in: directory).contains { name in
             [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }

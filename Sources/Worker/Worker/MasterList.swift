@@ -17,10 +17,10 @@ package struct MasterList: Sendable {
     let client: RESTClient
     let balancer: Balancer
     let logger: Logger
-    /// Gets everything that a master told.
+    /// Called with all the settings that a master returned.
     var onSettings: @Sendable (JSON) async -> Void = { _ in }
 
-    /// As the file has them; one that cannot be read names none.
+    /// The masters listed in a file; empty if it cannot be read.
     package static func known(_ file: String) -> [Backend] {
         guard Files.exists(file) else { return [] }
         do {
@@ -28,7 +28,7 @@ package struct MasterList: Sendable {
         } catch { return [] }
     }
 
-    /// Until the task is cancelled.
+    /// Refreshes the list periodically until the task is cancelled.
     func run() async {
         var complaint = ""
         while !Task.isCancelled {

@@ -17,7 +17,7 @@ package struct NameServerWatch: Sendable {
         (self.file, self.own, self.dns, self.logger) = (file, own, dns, logger)
     }
 
-    /// Until the task is cancelled.
+    /// Checks for changes periodically until the task is cancelled.
     package func run() async {
         var text = look(after: nil)
         while !Task.isCancelled {

@@ -17,7 +17,7 @@ package final class NetworkAgent: Sendable {
     private let nodes: Informer<OverlayPeer>
     private let wake: AsyncStream<Void>
     private let waker: AsyncStream<Void>.Continuation
-    /// At most one a family, the main one first.
+    /// The node's pod ranges: at most one per family, the primary family first.
     private let podRanges = Mutex<[CIDR]>([])
     /// The nodes whose packets the tunnel takes, and its number; nil until they are known.
     private let gate = Mutex<TunnelGate?>(nil)
@@ -79,8 +79,9 @@ package final class NetworkAgent: Sendable {
         } catch { return "\(error)" }
     }
 
-    /// Those that the kubelet has told, and a second family as soon as the list of nodes shows it: the kubelet reads
-    /// its Node again only with its next report, and pods that start before would lack an address.
+    /// The pod ranges that the kubelet reported, plus that of a second family as soon as the node list shows it. The
+    /// kubelet rereads its Node only with its next status report, and pods that start before then would lack an
+    /// address.
     private var ranges: [CIDR] {
         let told = podRanges.withLock { $0 }
         let families = configuration.network.families
@@ -117,7 +118,8 @@ package final class NetworkAgent: Sendable {
         await watching
     }
 
-    /// Makes the kernel agree with the list of nodes. `ranges`: this node's, for which the overlay was made.
+    /// Updates the kernel's state to match the node list. `ranges` are this node's pod ranges for which the overlay was
+    /// created.
     private func update(_ overlay: inout Overlay?, _ ranges: inout [CIDR]) throws {
         if isGone(overlay) { (overlay, ranges) = (nil, []) }
         // A node that was deleted and registered again has another range.

@@ -50,8 +50,8 @@ package final class PolicyAgent: Sendable {
         waker.yield()
     }
 
-    /// Returns once the pod's policies hold at its addresses: its containers may start then. A pod of the API waits
-    /// until a master has told the policies; a static pod runs without masters.
+    /// Returns once the pod's policies are enforced at its addresses, so that its containers may start. A pod from the
+    /// API waits until a master has sent the policies; a static pod does not.
     package func admit(_ pod: NetworkedPod) async throws {
         pods.withLock { $0.add(pod) }
         if !firewall.hasSynced && pod.isStatic { return }

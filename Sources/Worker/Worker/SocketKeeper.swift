@@ -65,7 +65,8 @@ package struct SocketKeeper: Sendable {
     /// Ends the process that holds the sockets: their addresses are free once the caller has closed its own.
     package func release() { if let pid = holder.pid { end(pid) } }
 
-    /// Without a holder everything works until the worker ends.
+    /// Starts a process that keeps the sockets open while the worker restarts. If that fails, only the restart is
+    /// affected.
     private func hold(_ sockets: [Int32]) {
         do {
             // A number, since not every `sleep` knows "infinity".

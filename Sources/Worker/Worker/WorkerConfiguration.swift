@@ -37,14 +37,14 @@ package struct WorkerConfiguration: Sendable {
     package var tunnelSources: [CIDR] = []
     /// Answer by ARP and neighbour discovery for addresses that the masters gave to load balancers.
     package var announcesAddresses = true
-    /// nil: the worker runs a containerd of its own.
+    /// The endpoint of an external runtime; nil if the worker runs its own containerd.
     package var runtimeEndpoint: String?
     /// The balancer's port, on 127.0.0.1 and on the service address; pods reach it through port 443 there.
     var balancerPort = 6444
     /// The DNS server's port on its service address; pods reach it through port 53 there.
     var dnsPort = 6453
     var kubeletPort = 10250
-    /// On 127.0.0.1.
+    /// The kubelet's health port on 127.0.0.1.
     var kubeletHealthPort = 10248
     package var tlsRules = TLSRules()
     var proxyHealthPort = 10256
@@ -144,9 +144,9 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// With the policy `static` containers get CPUs of their own, but none of these (`0,2-3`), which otherwise are only
-    /// as many as pods cannot request. Without a list, as many as `limits` reserves. False for another policy, and when
-    /// no CPU or all of them would be reserved.
+    /// Sets the CPU manager's policy and the reserved CPUs (`0,2-3`). With `static`, containers get exclusive CPUs, but
+    /// never reserved ones; without a list, as many are reserved as `limits` says. With `none`, only the number of
+    /// reserved CPUs counts. Returns false for another policy, or if no CPU or all of them would be reserved.
     package mutating func setProcessors(policy: String, reserved text: String?) -> Bool {
         let machine = CPUTopology.read(topology.systemDirectory)
         let amount = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
@@ -174,8 +174,8 @@ package struct WorkerConfiguration: Sendable {
             && MachineMemory.read(topology.systemDirectory).mask.count <= TopologyPolicy.nodesMax
     }
 
-    /// Gives containers memory of certain NUMA nodes, but none of what these texts name (`0:memory=1Gi`); false when
-    /// they name no memory, or more than there is.
+    /// Enables NUMA-aware memory assignment, with reservations such as `0:memory=1Gi`. Returns false if they are
+    /// invalid, or if the machine has too many NUMA nodes.
     package mutating func setReservedMemory(_ texts: [String]) -> Bool {
         let machine = MachineMemory.read(topology.systemDirectory)
         topology.reservedMemory = TopologySettings.reservedMemory(texts, of: machine)

@@ -36,7 +36,7 @@ package final class WorkerNode: Sendable {
     private let network: NetworkAgent
     private let dns: DNSService
     private let hostPorts: HostPortAgent
-    /// nil: another program enforces them.
+    /// Enforces NetworkPolicies; nil if another program does.
     private let policies: PolicyAgent?
 
     /// Reads the certificates; nothing is started yet.

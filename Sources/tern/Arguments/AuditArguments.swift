@@ -76,7 +76,7 @@ struct AuditArguments: ParsableArguments {
         return []
     }
 
-    /// nil: nothing is recorded.
+    /// The audit settings; nil if there is no audit policy.
     func settings() throws -> AuditSettings? {
         guard let auditPolicyFile else { return nil }
         var settings: AuditSettings
@@ -142,7 +142,7 @@ extension AuditArguments {
         return shortened
     }
 
-    /// As in kube-apiserver, the flags for batches are checked only in the mode that uses them.
+    /// The delivery settings of one backend. As in kube-apiserver, the batch flags are checked only in batch mode.
     private static func delivery(
         _ name: String, _ mode: String, buffer: Int, batch: Int, wait: String, throttle: (Double, Int)?
     ) throws -> AuditDelivery {

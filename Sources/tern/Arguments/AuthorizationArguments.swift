@@ -70,7 +70,7 @@ struct AuthorizationArguments: ParsableArguments {
         return rules
     }
 
-    /// nil: answers are not kept.
+    /// Parses a cache duration; nil if it is zero, which disables the cache.
     private static func time(_ text: String?, _ flag: String, _ standard: Duration?) throws -> Duration? {
         guard let text else { return standard }
         guard let time = WebhookAuthorizerRules.time(text), time >= .zero else {

@@ -27,7 +27,7 @@ struct ControlPlaneArguments: ParsableArguments {
         return names
     }
 
-    /// The same options for a command that an operator types.
+    /// The options as shell words, for a command that the operator types.
     var words: String {
         // A shell takes brackets and a star for a pattern.
         func quoted(_ text: String) -> String {

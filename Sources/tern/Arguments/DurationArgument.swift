@@ -14,7 +14,7 @@ struct DurationArgument: ExpressibleByArgument {
         milliseconds = parsed
     }
 
-    /// Rounded up, so that a short time does not become none.
+    /// The duration in seconds, rounded up so that a short one does not become 0.
     var seconds: Int { Int((Double(milliseconds) / 1000).rounded(.up)) }
 
     var defaultValueDescription: String { "\(seconds)s" }

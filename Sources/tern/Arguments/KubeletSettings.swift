@@ -15,7 +15,7 @@ struct KubeletSettings {
     /// Notes on the file for the operator.
     private(set) var notes: [String] = []
 
-    /// The file that these flags name; nil: none.
+    /// The configuration file that the arguments name, if any.
     static func path(_ arguments: [String]) -> String? {
         for (i, word) in arguments.enumerated().reversed() {
             if word.hasPrefix(flag + "=") { return String(word.dropFirst(flag.count + 1)) }

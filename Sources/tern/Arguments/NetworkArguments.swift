@@ -20,7 +20,7 @@ struct NetworkArguments: ParsableArguments {
         help: "Route traffic to Services, unless another program does. Workers that join get the masters' value.")
     var proxy = true
 
-    /// For workers that join.
+    /// Copies the network settings into the master's configuration, which passes them to workers that join.
     func tell(_ configuration: inout MasterConfiguration) {
         configuration.overlay = overlay
         configuration.hasPolicies = networkPolicy

@@ -50,8 +50,8 @@ extension KVCommand {
         return configuration
     }
 
-    /// With lease reads the default timings are kept, because a restarted member must know the longest promise that it
-    /// made.
+    /// Applies the timing flags. With lease reads the defaults are kept, because a restarted member must know the
+    /// longest promise that it made.
     private func setTimings(_ configuration: inout ReplicaConfiguration) throws {
         let isSet = heartbeatInterval != nil || electionTimeout != nil
         if leaseReads {

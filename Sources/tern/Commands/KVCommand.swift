@@ -179,8 +179,8 @@ struct KVCommand: AsyncParsableCommand {
         settings.streamsMax = max(1, min(Int(maxConcurrentStreams), Self.streamsMax))
     }
 
-    /// With so many comparisons, and as many operations in each branch, a transaction stays below the state machine's
-    /// limit.
+    /// The limit on a transaction's comparisons and on the operations of each branch. It keeps a transaction below the
+    /// state machine's limit.
     static let txnOpsMax = 1024
     /// The largest request that fits into one entry of the log.
     static let requestBytesMax = 7 << 20

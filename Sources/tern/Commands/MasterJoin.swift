@@ -91,7 +91,7 @@ struct MasterJoin {
         say("The master \(name) at \(former.host), which does not answer, is no member any more.")
     }
 
-    /// Only this machine may fail to reach it: the other masters know whether it takes part.
+    /// Throws unless the other masters confirm that `former` is down. It may be unreachable only from this machine.
     private func requireSilence(
         of former: KnownMember, _ access: ClusterAccess.Access, _ identity: String
     ) async throws {
@@ -154,7 +154,8 @@ struct MasterJoin {
             "\(last). Tokens of masters end after 2 hours: run 'tern init' on a master for a new command")
     }
 
-    /// The same identity is accepted again. A different one is never replaced automatically.
+    /// Writes the identity directory. An existing identity of the same cluster is accepted; a different one is never
+    /// replaced automatically.
     private func write(_ contents: [String: String]) throws {
         try Files.makeDirectory(identity, mode: 0o700)
         let authority = "\(identity)/ca.crt"

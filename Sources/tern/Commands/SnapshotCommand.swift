@@ -100,7 +100,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 }
 
 extension SnapshotTarget {
-    /// From the options `--at` and `--revision`.
+    /// Parses the options `--at` and `--revision`.
     init(at: String?, revision: Int64?) throws {
         switch (at, revision) {
         case (nil, nil): self = .latest
@@ -162,7 +162,7 @@ struct NewClusterArguments: ParsableArguments {
 
 /// Parses times that users write.
 enum UnixTime {
-    /// `2026-01-31T13:00:00Z` or seconds since 1970; nil: it is neither.
+    /// Parses `2026-01-31T13:00:00Z` or seconds since 1970; nil if the text is neither.
     static func milliseconds(_ text: String) -> Int64? {
         if let seconds = Int64(text), seconds >= 0, seconds < 1 << 40 { return seconds * 1000 + 999 }
         guard let match = text.wholeMatch(of: #/(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z/#) else { return nil }

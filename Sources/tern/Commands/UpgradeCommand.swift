@@ -134,7 +134,7 @@ struct UpgradeCommand: ParsableCommand {
                     + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
         }
 
-        /// Without a valid CA no request succeeds.
+        /// Throws if the cluster's CA has expired, because no request can succeed then.
         private func checkAuthority(_ access: ClusterAccess.Access) throws {
             let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
             guard end < Timestamp.nowSeconds() else { return }

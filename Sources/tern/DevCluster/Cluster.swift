@@ -198,7 +198,7 @@ struct Cluster {
     /// A word of a shell, whatever it contains.
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "'\\''"))'" }
 
-    /// With sudo, the files that the caller reads are the caller's.
+    /// Under sudo, makes the invoking user the owner of these files.
     private func giveToCaller(_ paths: [String]) {
         guard let user = getenv("SUDO_UID").flatMap({ uid_t(String(cString: $0)) }),
             let group = getenv("SUDO_GID").flatMap({ gid_t(String(cString: $0)) })

@@ -18,7 +18,7 @@ struct ClusterAddresses: Hashable {
 
     private init(families: [IPFamily]) { self.families = families }
 
-    /// The families of the cluster with this file; IPv4 alone when there is none.
+    /// The IP families that this file records; only IPv4 if there is no such file.
     static func saved(in file: String) -> ClusterAddresses {
         let text = Result(catching: { try Files.text(file) }).success ?? ""
         return ClusterAddresses(String(text.prefix { $0 != "\n" })) ?? ClusterAddresses(families: [.v4])

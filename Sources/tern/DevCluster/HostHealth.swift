@@ -6,7 +6,7 @@ import Worker
 struct HostHealth {
     var layout: Layout
 
-    /// False: the cluster does not run at all.
+    /// Whether the development cluster is running, judged by its network namespace.
     static func isRunning(_ layout: Layout) -> Bool { Files.exists(layout.namespacePath(layout.switchNamespace)) }
 
     func findings() throws -> [Finding] {

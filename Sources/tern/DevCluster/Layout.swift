@@ -40,13 +40,13 @@ struct Layout {
     var workers: [Host] { hosts.filter { $0.role == .worker } }
     /// The hosts that run pods.
     var nodes: [Host] { hasMasterWorkers ? hosts : workers }
-    /// Masters run a worker, too: as `tern up` was told last.
+    /// Whether masters also run a worker, according to the last `tern up`.
     var hasMasterWorkers: Bool { Files.exists(masterWorkersFile) }
     var masterWorkersFile: String { "\(root)/master-workers" }
     /// Containers have the seccomp profile and the limit of processes with which new clusters begin.
     var limitsPods: Bool { Files.exists(podLimitsFile) }
     var podLimitsFile: String { "\(root)/pod-limits" }
-    /// Further flags of `tern worker`: as `tern up` was told last.
+    /// Extra flags for `tern worker`, from the last `tern up`.
     var workerOptions: [String] {
         let text = Result(catching: { try Files.text(workerOptionsFile) }).success ?? ""
         return text.split(whereSeparator: \.isWhitespace).map(String.init)
@@ -61,7 +61,7 @@ struct Layout {
     var gatewayAddresses: [String] { addresses.hosts(1) }
     /// The hosts' DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
-    /// The same addresses as ranges of routes, which workers of earlier releases had.
+    /// The load balancer addresses as the CIDR routes that workers of earlier releases had.
     let loadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]

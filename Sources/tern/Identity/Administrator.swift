@@ -9,7 +9,7 @@ import Worker
 
 enum Administrator {
     static let name = "tern-admin"
-    /// For emergencies, beside the other one.
+    /// The name of the second administrator kubeconfig, which is for emergencies.
     static let emergencyFile = "super-admin.conf"
     private static let waitSeconds = 30
 

@@ -131,7 +131,7 @@ extension ClusterAccess.Access {
         return try JSON.parse(Array(answer.body.readableBytesView))
     }
 
-    /// The reason in a refusal; nil: it has none.
+    /// The message in an error response; nil if it has none.
     private static func message(_ answer: HTTPClientResponse) -> String? {
         do { return try JSON.parse(Array(answer.body.readableBytesView))["message"]?.string } catch { return nil }
     }

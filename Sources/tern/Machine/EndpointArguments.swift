@@ -61,7 +61,7 @@ struct EndpointArguments: ParsableArguments {
     }
 }
 
-/// The same options for a command that also works without an endpoint.
+/// The options of `EndpointArguments`, for a command that also works without an endpoint.
 struct OptionalEndpointArguments: ParsableArguments {
     @Option(help: "A member's address for clients.") var endpoint: String?
     @Option(help: "Authority of the member's certificate.") var cacert: String?

@@ -7,14 +7,14 @@ import Worker
 
 struct InstalledMaster {
     static let storePort = 2379
-    /// In the form that precedes a port: an IPv6 address has brackets.
+    /// The master's address as it is written before a port: in brackets if it is IPv6.
     var address: String
-    /// Of the API.
+    /// The port of the API server.
     var port: String
     /// The cluster's identity directory.
     var identity: String
 
-    /// nil: this machine has no master.
+    /// The master that is installed on this machine, if any.
     static func here() throws -> InstalledMaster? {
         let file = "\(MachineServices.usualSettingsDirectory)/master.env"
         guard Files.exists(file), let settings = ServiceFlags(.master, file: try Files.text(file)) else { return nil }
@@ -27,7 +27,7 @@ struct InstalledMaster {
         identity = settings["--pki-dir"] ?? "\(settings["--data-dir"] ?? MachineServices.usualDataDirectory)/pki"
     }
 
-    /// Without brackets.
+    /// The address without brackets.
     var host: String { address.filter { !"[]".contains($0) } }
     var server: String { "https://\(address):\(port)" }
 
@@ -37,8 +37,8 @@ struct InstalledMaster {
 }
 
 extension Layout {
-    /// nil: there is no development cluster here, but this machine has the service of a cluster of its own, or is a
-    /// container in which a worker runs without one.
+    /// The development cluster's layout. Returns nil instead of throwing if there is none but this machine has an
+    /// installed service of that role, or is a container in which a worker runs without a service.
     static func unlessInstalled(_ role: ServiceFlags.Role) throws -> Layout? {
         do { return try current() } catch let error as CommandFailure {
             let file = "\(MachineServices.usualSettingsDirectory)/\(role.rawValue).env"

@@ -18,7 +18,7 @@ struct JoinProgress {
         command = String(token.prefix { $0 != "." })
     }
 
-    /// nil: this command has changed nothing yet.
+    /// The stage that this command has reached; nil if it has changed nothing yet.
     var stage: Stage? {
         get throws {
             guard Files.exists(file) else { return nil }

@@ -26,7 +26,7 @@ struct MachineServices: ParsableArguments {
         }
     }
 
-    /// nil: this machine has no such service.
+    /// The flags of this machine's service with that role; nil if there is no such service.
     func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
         guard Files.exists(file(role)) else { return nil }
         guard let settings = ServiceFlags(role, file: try Files.text(file(role))) else {

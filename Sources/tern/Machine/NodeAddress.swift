@@ -10,7 +10,7 @@ import Worker
 
 struct NodeAddress {
     private static let period: Duration = .seconds(3)
-    /// After this many checks (a minute), an address in another subnet is accepted.
+    /// After this many checks (one minute), an address in another subnet is accepted.
     private static let looksMax = 20
     /// Has the last address, for a machine whose network is not there yet.
     let file: String

@@ -9,7 +9,7 @@ import Worker
 
 struct PortHolder {
     private var port: Int
-    /// nil: it is not known who has the port.
+    /// The process that has the port; nil if it is unknown.
     private var process: String?
     private var program = "another program"
     private var service: String?

@@ -35,8 +35,8 @@ struct SavedArchive {
         try body(SavedArchive(file: file, plain: plain))
     }
 
-    /// Imports the images. `images` runs `ctr images` with these arguments where the runtime is. `name`: for an image
-    /// that has none. Returns the lines for the user.
+    /// Imports the images and returns the lines to show to the user. `images` runs `ctr images` with the given
+    /// arguments on the runtime's machine. `name` is used if the archive names no image.
     func load(name: String?, _ images: ([String]) throws -> String) throws -> [String] {
         let known = try names()
         var words = ["import"]
@@ -69,7 +69,7 @@ struct SavedArchive {
         return SavedImages.names(index: index, manifest: manifest)
     }
 
-    /// nil: the archive has no such file.
+    /// Reads a JSON file from the archive; nil if there is no such file.
     private func document(_ name: String) throws -> JSON? {
         for member in [name, "./\(name)"] {
             let found = try Subprocess.attempt(

@@ -37,9 +37,8 @@ private func write(_ text: String, to descriptor: Int32) {
     }
 }
 
-/// Runs another program in place of this one; returns only when there is none. The threads of the Swift runtime block
-/// signals, and a program keeps the signals that were blocked before it: it could not be stopped with SIGTERM or
-/// Ctrl-C.
+/// Replaces this process with another program, and returns only on failure. It unblocks all signals first: the Swift
+/// runtime's threads block them, and the new program would inherit that and ignore SIGTERM and Ctrl-C.
 func replaceProcess(with arguments: [String]) -> CommandFailure {
     var none = sigset_t()
     sigemptyset(&none)

@@ -3,6 +3,6 @@ import API
 import CBuild
 
 extension ProgramBuild {
-    /// nil: the program was built without `make`, or from a tree without git.
+    /// The build of this program; nil if it was built without `make`, or from a tree without git.
     static let current = ProgramBuild(stamp: String(cString: tern_build_stamp()))
 }

@@ -25,7 +25,7 @@ enum ServiceNotice {
     /// The process will end soon. Then it must: the manager kills it after the unit's time.
     static func stopping() { send("STOPPING=1") }
 
-    /// For a program that takes the place of this one in the same process.
+    /// Restores the environment variable, for a program that replaces this one in the same process.
     static func prepareReplacement() { if let socketName { setenv(variable, socketName, 1) } }
 
     private static func send(_ text: String) {

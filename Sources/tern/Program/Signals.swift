@@ -14,9 +14,9 @@ enum Signals {
     /// Whether the process waits for a signal, or will soon.
     private static let isAwaited = Atomic(true)
 
-    /// From here on the signals no longer end the process: `wait` returns for them. With `endsEarly` they end it until
-    /// `wait` is called: for a start that may last as long as other members are away, and that may stop at any point.
-    /// (The default action of a signal would not end the first process of a container.)
+    /// Makes SIGTERM and SIGINT wake `wait` instead of ending the process. With `endsEarly` they still end it until
+    /// `wait` is called; that is for a start that may wait long for other members and may stop at any point. (A
+    /// signal's default action would not end the first process of a container.)
     static func block(endsEarly: Bool = false) {
         // Creates the semaphore before a handler needs it.
         _ = arrived

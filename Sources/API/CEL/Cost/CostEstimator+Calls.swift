@@ -179,7 +179,7 @@ extension CostEstimator {
     ]
 }
 
-// Functions of texts and lists.
+// String and list functions.
 extension CostEstimator {
     /// The size of a list's elements, from the schema if the list is data.
     private func elementSize(_ list: Expression) -> Size {

@@ -224,7 +224,7 @@ extension CostEstimator {
                 guard let element = schema.element, !schema.isDynamic else { return nil }
                 schema = element
             case (.keys, .map): schema = .string
-            // Attributes of devices: texts of unknown names, but of a known size.
+            // Device attributes: strings with unknown names but a known maximum size.
             case (.field, .map(let element)) where element.isDynamic && element.sizeMax > 0: schema = element
             case (.field(let name), .object(let properties)):
                 guard let property = properties[name] else { return nil }

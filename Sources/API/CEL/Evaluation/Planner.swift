@@ -251,7 +251,8 @@ extension Planner {
         return { frame in try apply(links, to: try base(&frame), &frame) }
     }
 
-    /// After an optional value all further selections are optional, and so is the result.
+    /// Applies a chain of selections to `base`. After an optional value, all further selections are optional, and so is
+    /// the result.
     private static func apply(_ links: [Link], to base: CELValue, _ frame: inout Frame) throws -> CELValue {
         var value = base
         var isOptional = false

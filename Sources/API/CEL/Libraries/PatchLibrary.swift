@@ -25,8 +25,8 @@ enum PatchLibrary {
 }
 
 extension CELValue {
-    /// The first type name in an apply configuration or in a list of patch operations that contradicts its field; nil:
-    /// there is none.
+    /// The first type name in an apply configuration or in a list of patch operations that contradicts its field, if
+    /// any.
     package var typeMismatch: String? {
         switch self {
         case .structure(let structure): structure.typeMismatch

@@ -74,7 +74,7 @@ package struct SemanticVersion: Sendable, Hashable {
         return .text(String(text))
     }
 
-    /// Also accepts `v1.2` and `01.2.3`.
+    /// Parses a version leniently, accepting forms such as `v1.2` and `01.2.3`.
     init(normalizing text: String) throws(CELFailure) {
         let bare = text.hasPrefix("v") ? text.dropFirst() : text[...]
         var parts = bare.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false).map { part -> String in

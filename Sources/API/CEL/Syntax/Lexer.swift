@@ -150,7 +150,7 @@ extension Lexer {
         let isRaw: Bool
     }
 
-    /// nil: no text begins here.
+    /// The prefix and opening quote of the string or bytes literal at the current position; nil if none begins here.
     private func quotedStart() -> QuotedStart? {
         let isBytes = peek() == "b" || peek() == "B"
         let next = isBytes ? 1 : 0
@@ -160,7 +160,7 @@ extension Lexer {
         return QuotedStart(quote: quote, prefix: prefix, isBytes: isBytes, isRaw: isRaw)
     }
 
-    /// nil: the text has no end or an invalid escape.
+    /// Scans a quoted literal; nil if it is unterminated or has an invalid escape.
     private mutating func scanQuoted(_ start: QuotedStart) -> Token.Kind? {
         let kind: Token.Kind = start.isBytes ? .bytes : .string
         at += start.prefix + 1

@@ -50,7 +50,7 @@ private struct Expansion {
 }
 
 extension Parser {
-    /// nil: the call is not a macro.
+    /// Expands a macro call; nil if the call is not a macro.
     mutating func expandMacro(
         _ function: String, target: Expression?, _ arguments: [Expression], at offset: Int
     ) throws(Stop) -> Expression? {

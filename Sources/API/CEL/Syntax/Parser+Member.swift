@@ -38,7 +38,7 @@ extension Parser {
         return try node(kind, at: dot.range.lowerBound)
     }
 
-    /// nil: the name is in backquotes, which are not allowed here.
+    /// Reads a field name; nil if it is in backquotes and the options do not allow that.
     private mutating func fieldName(_ expected: String) throws(Stop) -> String? {
         let name = token
         switch name.kind {

@@ -99,7 +99,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
 
 /// A mistake by its offset in the text.
 struct Problem {
-    /// In characters; -1: the issue concerns the whole text.
+    /// The position in characters; -1 if the problem concerns the whole expression.
     let offset: Int
     let message: String
 }

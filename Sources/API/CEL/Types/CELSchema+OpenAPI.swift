@@ -4,8 +4,8 @@
 import API
 
 extension CELSchema {
-    /// nil: expressions cannot read such data. At the root of a resource, `apiVersion`, `kind` and the object's name
-    /// always exist. `name` is the name of the root's type.
+    /// Converts an OpenAPI schema; nil if expressions cannot read such data. At the root of a resource, `apiVersion`,
+    /// `kind` and the object's name always exist. `name` is the name of the root's type.
     package convenience init?(openAPI schema: JSON, isResourceRoot: Bool, name: String = "selfType") {
         guard let made = OpenAPISchema(schema, isResourceRoot: isResourceRoot).declared(name) else { return nil }
         self.init(

@@ -14,7 +14,7 @@ package final class CELSchema: Sendable {
         case map(CELSchema)
         /// The properties by their names in expressions (`PropertyName.escape`).
         case object([String: Property])
-        /// Not data of an object: the program that embeds the language provides the values.
+        /// Values that the embedding program provides, rather than data of an object.
         case foreign
     }
 
@@ -62,7 +62,7 @@ package final class CELSchema: Sendable {
     package static let authorizer = CELSchema(type: AuthorizerType.authorizer)
     package static let resourceCheck = CELSchema(type: AuthorizerType.resourceCheck)
 
-    /// For values that are not data of a schema, such as the result of another expression.
+    /// A schema for values that are not object data, such as the result of another expression.
     package convenience init(type: CELType) { self.init(.foreign, type, sizeMax: -1) }
 
     /// A value that may be missing: `oldSelf` with `optionalOldSelf`.

@@ -6,7 +6,7 @@ package enum PropertyName {
         "let", "loop", "package", "namespace", "return", "var", "void", "while"
     ]
 
-    /// nil: no expression can name the property.
+    /// The identifier under which expressions refer to a property; nil if its name cannot be escaped.
     package static func escape(_ name: String) -> String? {
         guard let first = name.utf8.first, !isDigit(first) else { return nil }
         if reserved.contains(name) { return "__\(name)__" }

@@ -34,7 +34,7 @@ enum CELKey: Hashable, Sendable {
     case large(UInt64)
     case string(String)
 
-    /// nil: the value cannot be a key.
+    /// The map key for a value; nil if the value cannot be a key.
     init?(_ value: CELValue) {
         switch value {
         case .bool(let value): self = .bool(value)
@@ -56,7 +56,7 @@ enum CELKey: Hashable, Sendable {
 
 /// The entries of a computed map.
 package struct CELEntries: Sendable {
-    /// With up to this many keys, comparing is faster than hashing.
+    /// Up to this many keys, a linear search is faster than hashing.
     private static let comparedMax = 8
 
     private(set) var keys: [CELValue] = []
@@ -109,7 +109,7 @@ package struct CELEntries: Sendable {
 /// An object that an expression created, with the name of its type: `Object.spec`, `JSONPatch`.
 package final class CELStructure: Sendable {
     package let typeName: String
-    /// In the order in which they were written.
+    /// The fields in the order in which they were written.
     package let fields: [(name: String, value: CELValue)]
 
     init(typeName: String, fields: [(name: String, value: CELValue)]) {

@@ -79,7 +79,7 @@ extension CELValue {
         }
     }
 
-    /// The value as data. Times and bytes become texts, as in protobuf's JSON.
+    /// The value as JSON. Times and bytes become strings, as in protobuf's JSON mapping.
     package func json() throws(CELFailure) -> JSON {
         switch self {
         case .null: return .null

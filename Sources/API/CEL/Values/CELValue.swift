@@ -94,7 +94,7 @@ package enum CELValue: Sendable {
 /// The elements of a list, either computed or from an object's data, which is read element by element.
 package enum CELList: Sendable {
     case values([CELValue])
-    /// With the schema of the list.
+    /// A JSON array with the schema of the list.
     case data([JSON], CELSchema)
 
     var count: Int {

@@ -171,7 +171,7 @@ package struct URLReference: Sendable, Hashable {
         return name.hasPrefix("[") && name.hasSuffix("]") ? String(name.dropFirst().dropLast()) : String(name)
     }
 
-    /// nil: the host has no port.
+    /// The port in `host`; nil if it has none.
     var port: String? {
         guard let colon = host.lastIndex(of: ":") else { return nil }
         let digits = host[host.index(after: colon)...]

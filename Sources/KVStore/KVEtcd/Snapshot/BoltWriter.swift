@@ -40,7 +40,7 @@ package final class BoltWriter {
     private var lastKey: [UInt8]?
     private var buckets: [(name: [UInt8], value: [UInt8])] = []
 
-    /// Only counts, and makes no bytes.
+    /// A writer that only counts and produces no bytes.
     package init() {
         plan = nil
         sink = { _ in }

@@ -77,7 +77,7 @@ package struct SnapshotWriter {
         return try file.finish()
     }
 
-    /// The same with the digest at the end, as in a stored snapshot file.
+    /// Writes the snapshot followed by its digest, as in a stored snapshot file.
     package func writeWithDigest(to descriptor: Int32) throws {
         let bytes = try write(to: descriptor)
         var digest = SHA256()
@@ -267,7 +267,7 @@ struct SnapshotKey {
         if isTombstone { out.put(UInt8(ascii: "t")) }
     }
 
-    /// nil: the bytes are malformed.
+    /// Decodes a key; nil if it is malformed.
     init?(_ bytes: [UInt8]) {
         guard bytes.count == 17 || (bytes.count == 18 && bytes[17] == UInt8(ascii: "t")), bytes[8] == UInt8(ascii: "_"),
             let main = unsigned(bytes[0..<8]), let sub = unsigned(bytes[9..<17])

@@ -71,7 +71,7 @@ struct RemoteCheck: Sendable {
         return Found(rows: rows, openAPI: openAPI, older: older)
     }
 
-    /// nil: the server has no such document.
+    /// Fetches a JSON document from an aggregated API server; nil if the request fails.
     private func document(_ api: RemoteAPI, _ path: String, _ view: KVView) async -> JSON? {
         do throws(RemoteCheckError) { return try await get(api, path, view) } catch { return nil }
     }

@@ -28,7 +28,7 @@ enum UsageAPI {
 /// The usage of one node and its pods, read from the kubelet's `/stats/summary`. No I/O.
 struct NodeUsage: Sendable {
     var node: JSON
-    /// By `namespace/name`.
+    /// The usage of the pods, by `namespace/name`.
     var pods: [String: JSON] = [:]
 
     init(_ summary: JSON, now: Double) {
@@ -42,7 +42,7 @@ struct NodeUsage: Sendable {
         }
     }
 
-    /// Without a current rate of CPU usage, takes the average since the start.
+    /// The CPU and memory usage in `stats`. Without a current CPU rate, it uses the average since the start.
     private static func usage(_ stats: JSON, _ now: Double) -> JSON {
         let total = Double(stats["cpu", "usageCoreNanoSeconds"]?.int ?? 0)
         let start = stats["startTime"]?.string.flatMap { Timestamp.parse($0) } ?? now

@@ -42,7 +42,7 @@ final class AuditCourier: Sendable {
 
     private static var now: Double { Double(NIODeadline.now().uptimeNanoseconds) / 1e9 }
 
-    /// False: the buffer is full, and the event is lost.
+    /// Queues an event. Returns false if the buffer is full and the event is lost.
     func add(_ record: AuditRecord, _ done: (@Sendable (Bool) -> Void)?) -> Bool {
         let isKept = state.withLock {
             $0.queue.add(AuditEntry(record: record, done: done), bytes: record.bytes, now: Self.now)

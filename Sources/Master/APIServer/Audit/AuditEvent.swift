@@ -33,14 +33,14 @@ struct AuditEvent: Sendable {
     var auditID: String
     var stage = AuditStage.received
     var uri: String
-    /// With the user who authenticated.
+    /// The request's attributes, with the authenticated user (before impersonation).
     var attributes: RequestAttributes
-    /// False: the credentials were wrong.
+    /// Whether the request was authenticated.
     var isKnown: Bool
     var impersonated: UserInfo?
     var sources: [String]
     var agent: String
-    /// 0: not answered yet.
+    /// The HTTP status code; 0 until the request is answered.
     var code = 0
     /// The Status object of the response, or the part of it that explains the code.
     var status: JSON?
@@ -83,7 +83,7 @@ struct AuditEvent: Sendable {
         return tree.serialized()
     }
 
-    /// Without the bodies, for backends that limit the size of events.
+    /// The event without its bodies, for backends that limit the size of events.
     var truncated: AuditEvent {
         var event = self
         (event.request, event.response) = (nil, nil)

@@ -10,7 +10,7 @@ import Synchronization
 
 /// The facts about a request that its events need.
 struct AuditSubject: Sendable {
-    /// With the user after impersonation.
+    /// The request's attributes, with the user after impersonation.
     var attributes: RequestAttributes
     /// The user who authenticated; nil: the credentials were wrong.
     var caller: UserInfo?
@@ -83,8 +83,8 @@ final class AuditLog: Sendable {
         }
     }
 
-    /// Gives an event to all backends. `then` is called when those that block have it: at once if there are none. Its
-    /// argument is false if a strict one has not stored the event.
+    /// Passes an event to all backends. `then` is called once the blocking backends have it, or at once if there are
+    /// none. Its argument is false if a strict backend has not stored the event.
     func add(_ event: AuditEvent, then: @escaping @Sendable (Bool) -> Void) {
         events.add()
         let record = AuditRecord(event)
@@ -93,7 +93,8 @@ final class AuditLog: Sendable {
         }
     }
 
-    /// For an event that the policy omits: calls `then` as soon as the backends that block have room for the next one.
+    /// Calls `then` as soon as the blocking backends have room for another event. Used when the policy omits the
+    /// current one.
     func waitForRoom(then: @escaping @Sendable (Bool) -> Void) {
         gather(then) { courier, done in if let done { courier.waitForRoom(done) } }
     }

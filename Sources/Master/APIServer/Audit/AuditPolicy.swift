@@ -17,7 +17,7 @@ package enum AuditLevel: Int, Sendable, Comparable, CaseIterable {
 /// The moments at which an event is written.
 package enum AuditStage: String, Sendable, CaseIterable {
     case received = "RequestReceived"
-    /// For watches, logs and other answers that continue.
+    /// The response has started. Only watches, logs and other streams have this stage.
     case started = "ResponseStarted"
     case complete = "ResponseComplete"
     /// Accepted in policies, and never recorded.
@@ -73,7 +73,7 @@ package struct AuditPolicy: Sendable {
         if rules.isEmpty { throw Problem(description: "rules: a policy needs at least one") }
     }
 
-    /// `isKnown`: whether the request has a user; one with wrong credentials has none.
+    /// The decision of the first matching rule. `isKnown` says whether the request was authenticated.
     package func decision(for request: RequestAttributes, isKnown: Bool) -> AuditDecision {
         rules.first { Self.matches($0, request, isKnown: isKnown) }?.decision ?? rest
     }

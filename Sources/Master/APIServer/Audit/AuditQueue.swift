@@ -40,7 +40,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     package var isIdle: Bool { entries.isEmpty && deliveries == 0 }
     package var isFull: Bool { entries.count >= delivery.bufferEventsMax || bytes >= Self.bytesMax }
 
-    /// False: there is no room, and the event is lost.
+    /// Queues an event. Returns false if there is no room and the event is lost.
     package mutating func add(_ entry: Entry, bytes size: Int, now: Double) -> Bool {
         if delivery.mode == .batch && isFull { return false }
         if entries.isEmpty { waitsSince = now }

@@ -34,7 +34,7 @@ package struct AuditDelivery: Sendable, Hashable {
     package var batchEventsMax: Int
     /// A smaller batch leaves this long after its first event.
     package var batchWaitSeconds = 30.0
-    /// nil: batches leave as fast as the backend takes them.
+    /// The rate limit for batches; nil sends them as fast as the backend accepts them.
     package var throttle: Throttle?
     /// Longer events lose their bodies; nil: they keep them.
     package var eventBytesMax: Int?
@@ -69,9 +69,9 @@ package struct AuditDelivery: Sendable, Hashable {
 package struct AuditFileSettings: Sendable {
     /// `-` is the standard output.
     package var path: String
-    /// 0: rotated files are not deleted by age.
+    /// The age in days at which rotated files are deleted; 0 for no limit.
     package var ageDaysMax = 366
-    /// 0: rotated files are not deleted by number.
+    /// The number of rotated files to keep; 0 for no limit.
     package var backupsMax = 100
     package var megabytesMax = 100
     package var delivery = AuditDelivery.file

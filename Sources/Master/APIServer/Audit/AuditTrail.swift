@@ -39,8 +39,8 @@ final class AuditTrail: Sendable {
     /// The request leaves no events.
     func drop() { state.withLock { $0.isOver = true } }
 
-    /// Writes the first event. A request with wrong credentials has none. `then` is called when the request may
-    /// continue; its argument is false if it must not.
+    /// Writes the request's first event, unless authentication failed. `then` is called when the request may continue;
+    /// its argument is false if it must not.
     func begin(then: @escaping @Sendable (Bool) -> Void) {
         let isKnown = state.withLock { $0.event.isKnown }
         let isOmitted = !isKnown || decision.omitted.contains(.received)
@@ -67,7 +67,7 @@ final class AuditTrail: Sendable {
         end(then: send)
     }
 
-    /// Keeps the Status of the answer; its texts are recorded at every level.
+    /// Stores the Status of the response, which is recorded at every audit level.
     func take(status: JSON) { state.withLock { $0.event.status = status } }
 
     /// The request was refused before it had an exchange; `send` sends the refusal.
@@ -111,7 +111,7 @@ final class AuditTrail: Sendable {
         if isFirst { write(.complete) { _ in then() } } else { then() }
     }
 
-    /// Ends the trail when the response is sent, by whichever handler.
+    /// Ends the trail when the response is complete, whichever handler sends it.
     func follow(_ response: HTTPResponseWriter) {
         response.onClose { [weak response] in self.end(status: response?.status) }
     }

@@ -25,7 +25,7 @@ struct AuditWebhook: Sendable {
         http = HTTPClient(configuration: client, group: group)
     }
 
-    /// Sends the texts of events; returns why they were given up, or nil.
+    /// Sends serialized events, with retries. Returns the last error if it gives up, and nil on success.
     func post(_ events: [[UInt8]]) async -> String? {
         let body = Self.list(events)
         var pause = settings.backoffSeconds

@@ -12,7 +12,7 @@ import Raft
 package struct InProcessClient: ObjectClient {
     let objects: ResourceStore
     let feed: WatchFeed
-    /// For example `system:serviceaccount:kube-system:deployment-controller` or `system:kube-scheduler`.
+    /// The user that the client acts as, such as `system:kube-scheduler`.
     package var user: UserInfo
     /// Proposals do nothing unless this is the leader's term when they are appended; nil: no fence.
     package var fence: Term?

@@ -9,7 +9,7 @@ import Objects
 package struct Discovery: Sendable {
     struct Group: Sendable {
         var name: String
-        /// In the order of preference.
+        /// The group's versions in order of preference.
         var versions: [String]
     }
 

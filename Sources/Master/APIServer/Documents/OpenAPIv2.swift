@@ -107,7 +107,7 @@ enum OpenAPIv2 {
         return made
     }
 
-    /// In v2 a parameter has its type beside the name instead of in a schema.
+    /// Converts parameters to v2, where the type is beside the name instead of in a schema.
     private static func parameters(_ tree: JSON) -> JSON {
         .array(
             tree.elements.map { parameter in

@@ -24,8 +24,8 @@ struct RemoteAPI: Sendable {
     var isAvailable: Bool
     var tls: Result<ClientTLS, PKIError>
 
-    /// nil: this API server answers the version itself. `known` is the former state. If the backend is the same, its
-    /// TLS settings are kept, and with them its connections.
+    /// Reads an APIService; nil if this API server serves the version itself. `known` is the previous state: if the
+    /// backend is unchanged, its TLS settings and thus its connections are kept.
     init?(_ object: JSON, known: RemoteAPI?, identity: TLSIdentity?) {
         guard let service = object["spec", "service"], service != .null else { return nil }
         name = object.name
@@ -75,9 +75,9 @@ struct RemoteVersion: Sendable, Hashable {
     var rows: [JSON]
     /// Whether the server has confirmed the rows recently.
     var isCurrent: Bool
-    /// The path of its OpenAPI v3 document, with a hash; nil: it has none.
+    /// The path of its OpenAPI v3 document, with a hash; nil if it has none.
     var openAPI: String?
-    /// Its part of the server's OpenAPI v2 document; nil: it has none.
+    /// Its part of the server's OpenAPI v2 document; nil if it has none.
     var older: RemoteDocument?
 
     /// The row of a resource, then those of its subresources.

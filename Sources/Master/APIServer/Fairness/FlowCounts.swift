@@ -28,7 +28,7 @@ final class FlowCounts: Sendable {
 
     struct Values: Sendable {
         var dispatched = 0
-        /// The requests that never waited and took one seat. Of the histograms only that of execution counts them.
+        /// The number of requests that never waited and took one seat. Only the execution histogram counts them.
         var plain = 0
         var refused: [SeatQueues.Refusal: Int] = [:]
         var executing = 0

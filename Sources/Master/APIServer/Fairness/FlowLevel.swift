@@ -207,7 +207,7 @@ extension FlowLevel {
         var settings: LevelSettings
         var limits: SeatLimits
         var demand: SeatDemand
-        /// nil: no limit.
+        /// The number of seats; nil for no limit.
         var seats: Int?
         var seatsInUse: Int
         var requestsWaiting: Int

@@ -6,7 +6,7 @@ import Objects
 enum FlowPages {
     static let root = "/debug/api_priority_and_fairness/"
 
-    /// nil: the page does not exist.
+    /// The text of a debug page of flow control; nil if there is no such page.
     static func page(_ path: String, _ flows: FlowControl, showsDetails: Bool) -> String? {
         let plan = flows.plan
         switch path {

@@ -7,9 +7,9 @@
 
 package struct SeatQueues: Sendable {
     package struct Shape: Sendable, Equatable {
-        /// nil: no limit.
+        /// The number of seats; nil for no limit.
         package var seats: Int?
-        /// 0: a request that finds no free seat is refused.
+        /// The number of queues. With 0, a request that finds no free seat is rejected.
         package var queues = 0
         package var hand = 0
         /// The most requests that may wait in one queue.

@@ -10,7 +10,7 @@ package struct LevelSettings: Sendable, Equatable {
     package let isExempt: Bool
     package let shares: Int64
     package let lendablePercent: Int64
-    /// nil: no limit.
+    /// The limit on borrowed seats, in percent of the nominal seats; nil for no limit.
     let borrowingPercent: Int64?
     package let queues: Int
     package let hand: Int
@@ -48,7 +48,7 @@ package struct SeatLimits: Sendable, Equatable {
         self.upper = upper
     }
 
-    /// In the order of the levels.
+    /// Divides `seats` among the priority levels, and returns their limits in the same order.
     package static func of(_ levels: [LevelSettings], seats: Int) -> [SeatLimits] {
         let sum = levels.reduce(0.0) { $0 + Double($1.shares) }
         return levels.map { level in
@@ -105,7 +105,7 @@ package enum SeatLending {
     }
 
     package struct Outcome: Sendable, Equatable {
-        /// In the order of the levels.
+        /// The seats of each priority level, in the order of the levels.
         package var seats: [Int]
         /// The part of its target that each level gets within its limits; 0 when seats are short.
         package var fraction: Double

@@ -8,7 +8,7 @@ import Objects
 
 enum ComponentHealth {
     static let kind = GroupVersionKind("", "v1", "ComponentStatus")
-    /// In Kubernetes' order, with the Lease that shows who does the work.
+    /// The components in Kubernetes' order, each with the Lease that names its leader.
     static let components: [(name: String, lease: String?)] = [
         ("controller-manager", "kube-controller-manager"), ("scheduler", "kube-scheduler"), ("etcd-0", nil)
     ]

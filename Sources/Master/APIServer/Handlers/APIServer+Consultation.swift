@@ -6,7 +6,7 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// The verdict with the answers of authorization webhooks.
+    /// Decides on a request after calling the authorization webhooks that it needs.
     func consult(
         _ attributes: RequestAttributes, _ credentials: Credentials, _ host: String, on eventLoop: any EventLoop,
         _ finish: @escaping @Sendable (Verdict) -> Void

@@ -144,8 +144,8 @@ extension APIServer {
         decide(attributes, credentials, request, on: eventLoop, finish)
     }
 
-    /// Delivers the verdict on the event loop: at once, or after webhooks have responded or the leader has confirmed a
-    /// denial.
+    /// Delivers the access decision on the event loop: at once, or after webhooks have responded or the leader has
+    /// confirmed a denial.
     private func decide(
         _ attributes: RequestAttributes, _ credentials: Credentials, _ request: HTTPRequest,
         on eventLoop: any EventLoop,

@@ -6,13 +6,13 @@ import Kinds
 import Objects
 
 struct ReviewSelectors {
-    /// As in the query of a request; "": no selector.
+    /// The field selector in the syntax of a query; empty if there is none.
     private(set) var field = ""
     private(set) var label = ""
     /// The answer's sentence about parts that were left out.
     private(set) var notes: [String] = []
 
-    /// From `spec.resourceAttributes`.
+    /// Reads the selectors from `spec.resourceAttributes`.
     init(_ attributes: JSON) {
         let (fields, areFieldsWhole) = Self.read(attributes["fieldSelector"]) { (text) throws(StatusError) in
             try FieldSelector(text, for: nil).requirements

@@ -171,7 +171,7 @@ extension Reviews {
         )
     }
 
-    /// Empty texts are not printed.
+    /// The value without empty strings and nulls.
     private static func withoutEmpty(_ value: JSON) -> JSON {
         guard case .object(let object) = value else { return value }
         let members = object.members.filter { $0.value != "" && !$0.value.isNull }

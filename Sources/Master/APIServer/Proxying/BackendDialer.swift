@@ -10,7 +10,7 @@ import NetPKI
 /// A request on its way to another server.
 struct BackendRequest: Sendable {
     var endpoint: HTTPEndpoint
-    /// nil: the settings for pods.
+    /// The TLS settings for the backend; nil selects those for pods.
     var tls: ClientTLS?
     /// Path and query, percent-encoded.
     var target: String
@@ -28,7 +28,8 @@ struct BackendDialer: Sendable {
     static let refusalBytesMax = 1 << 20
 
     let http: HTTPClient
-    /// As in kube-apiserver, pods' certificates are not verified: the master cannot know which names they have.
+    /// The TLS settings for pods. As in kube-apiserver, their certificates are not verified: the master cannot know
+    /// which names they have.
     private let podTLS: Result<ClientTLS, PKIError>
 
     init(group: any EventLoopGroup, logger: Logger) {
@@ -147,7 +148,7 @@ struct PageRewriter {
     private var inflater: Inflater?
     private var waiting: ByteBuffer?
 
-    /// nil: the answer is not HTML, or its encoding is unknown.
+    /// A rewriter for a response; nil if that is not HTML or has an unknown encoding.
     init?(_ answer: HTTPClientStream, _ links: ProxyLinks) {
         let type = answer.header("content-type")?.prefix { $0 != ";" } ?? ""
         guard type.drop(while: { $0 == " " }).prefix(while: { $0 != " " }).lowercased() == "text/html" else {

@@ -6,7 +6,7 @@ import NetHTTP
 import Synchronization
 
 enum ChannelBridge {
-    /// For commands: the protocol that the kubelet gets for each protocol of a client.
+    /// Maps each client subprotocol for remote commands to the subprotocol that is used with the kubelet.
     static let commands = [
         "": "channel.k8s.io", "base64.channel.k8s.io": "channel.k8s.io", "v4.base64.channel.k8s.io": "v4.channel.k8s.io"
     ]

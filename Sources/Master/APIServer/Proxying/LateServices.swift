@@ -9,7 +9,7 @@ import Synchronization
 final class LateServices: ServiceResolver {
     private let found = Mutex<(any ServiceResolver)?>(nil)
 
-    /// Nil: no Service can be reached.
+    /// Sets the resolver. While it is nil, no Service can be reached.
     func use(_ services: (any ServiceResolver)?) { found.withLock { $0 = services } }
 
     func endpoint(

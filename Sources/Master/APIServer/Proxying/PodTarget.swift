@@ -33,7 +33,7 @@ struct PodTarget: Sendable, Hashable {
 }
 
 extension KubeletAccess {
-    /// Why `endpoint` finds none.
+    /// The error for a node for which `endpoint` finds no address.
     static func refusal(of node: JSON?) -> StatusError {
         let known = (node?["status", "addresses"]?.elements ?? []).compactMap { $0["address"]?.string }
         let why =

@@ -28,7 +28,7 @@ package struct ProxyLinks: Sendable {
         /// Scheme and host as written, or "".
         var origin = ""
         var host = ""
-        /// With query and fragment.
+        /// The path, including the query and the fragment.
         var path: Substring
 
         /// nil for links without a host and path (`mailto:`, `javascript:`).

@@ -9,7 +9,7 @@ import Objects
 /// Resolves Services by the Services, EndpointSlices and Nodes of a view.
 struct ClusterServices: ServiceResolver {
     let objects: ResourceStore
-    /// nil: the master connects to pods directly.
+    /// Reaches pods through their kubelets; nil if the master connects to pods directly.
     let kubelets: KubeletAccess?
 
     func endpoint(

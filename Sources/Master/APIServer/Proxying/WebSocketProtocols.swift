@@ -7,9 +7,10 @@ import NetHTTP
 struct WebSocketProtocols: Sendable {
     private static let bearerPrefix = "base64url.bearer.authorization.k8s.io."
 
-    /// Without the token, in the client's order of preference.
+    /// The subprotocols in the client's order of preference, without the one that carries the token.
     private(set) var offered: [String] = []
-    /// nil: the request has none. Empty: it is unreadable, and every authenticator refuses it.
+    /// The bearer token; nil if the request has none. A malformed token becomes empty, which every authenticator
+    /// rejects.
     private(set) var token: String?
 
     init(_ request: HTTPRequest) {

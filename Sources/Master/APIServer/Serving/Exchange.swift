@@ -21,9 +21,9 @@ struct Exchange: Sendable {
     var representation = Representation.json
     /// Warnings that every answer to this request carries.
     var warnings: [String] = []
-    /// nil: the request is not recorded.
+    /// The request's audit trail; nil if it is not audited.
     var audit: AuditTrail?
-    /// nil: the request needs no seat.
+    /// The request's seat in flow control; nil if it needs none.
     var seat: FlowSeat?
     /// The times at which a write was proposed and committed; nil for a read.
     var times: WriteTimes?

@@ -45,7 +45,7 @@ final class RequestDurations: Sendable {
         }
     }
 
-    /// nil: longer than the last one.
+    /// The index of the bucket for a duration; nil if it exceeds the last bound.
     private static func bucket(_ seconds: Double) -> Int? { buckets.firstIndex { seconds <= $0 } }
 
     private func compute(_ own: MetricFamily) {

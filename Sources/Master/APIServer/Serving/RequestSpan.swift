@@ -8,7 +8,7 @@ import Tracing
 
 struct RequestSpan: Sendable {
     private let tracer: Tracer
-    /// nil: the client sent none.
+    /// The client's trace context; nil if it sent none.
     private let caller: TraceContext?
     private let own: TraceContext
     private let began = Timestamp.nowSeconds()

@@ -64,7 +64,7 @@ final class RequestObserver: Sendable {
     private let isAnswered = Atomic<Bool>(false)
     /// Nanoseconds in which the request waited for a seat.
     private let waiting = Atomic<Int64>(0)
-    /// nil: requests are not traced.
+    /// The request's span; nil if requests are not traced.
     let span: RequestSpan?
 
     init(_ metrics: ServerMetrics, _ slow: SlowRequests, _ span: RequestSpan?) {
@@ -128,7 +128,8 @@ final class RequestObserver: Sendable {
         var version = ""
         var list: [String] { ["apiserver", group, resource, scope, subresource, verb, version] }
 
-        /// Only names that the schema knows become labels, so that hostile paths do not grow the registry.
+        /// The labels of a request. Only names that the schema knows are used, so that arbitrary paths cannot grow the
+        /// registry.
         init(_ exchange: Exchange) {
             let attributes = exchange.attributes
             verb = Self.verb(attributes, exchange.request)
@@ -145,7 +146,7 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
-        /// As in Kubernetes, the metrics label writes by their HTTP method, which alert rules rely on.
+        /// The `verb` label. As in Kubernetes, writes are labelled by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
             switch attributes.verb {

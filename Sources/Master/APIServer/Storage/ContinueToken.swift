@@ -5,7 +5,7 @@ import KVCore
 import NetPKI
 
 struct ContinueToken: Sendable, Hashable {
-    /// Nil: the current revision, which may be inconsistent with the first part.
+    /// The revision at which the list continues; nil for the current one, which may be inconsistent with earlier pages.
     var revision: Revision?
     /// The last key of the previous page, without the list's prefix.
     var after: [UInt8]

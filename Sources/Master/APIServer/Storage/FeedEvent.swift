@@ -19,7 +19,7 @@ final class FeedObject {
     let name: String
     private var cachedLabels: [String: String]?
     private var cachedTree: JSON?
-    /// Of a pod; "" when it has none.
+    /// The node of a pod; empty if it has none.
     private(set) lazy var nodeName = stored.nodeName
 
     init(stored: StoredObject, namespace: String, name: String) {
@@ -71,7 +71,7 @@ final class FeedEvent {
         self.previous = previous
     }
 
-    /// Of the objects on both sides.
+    /// The stored size of the current and the previous object together.
     var storedBytes: Int { (current?.stored.bytes.count ?? 0) + (previous?.stored.bytes.count ?? 0) }
 
     /// The bytes of this event, made by `make` the first time.

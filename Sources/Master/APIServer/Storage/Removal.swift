@@ -10,7 +10,7 @@ package struct Removal: Sendable, Hashable {
     var uid: String?
     var resourceVersion: String?
     var isDryRun = false
-    /// Also deletes an object that cannot be decrypted, and nothing else.
+    /// Whether to delete an object that cannot be decrypted. The option applies to no other object.
     var ignoresReadError = false
 
     package init(_ options: DeleteOptions = DeleteOptions(), isDryRun: Bool = false) {
@@ -21,7 +21,7 @@ package struct Removal: Sendable, Hashable {
         self.isDryRun = isDryRun
     }
 
-    /// From a DeleteOptions tree; throws 422 for values that upstream refuses.
+    /// Reads a DeleteOptions object. Throws 422 for values that upstream rejects.
     init(_ tree: JSON) throws(StatusError) {
         gracePeriodSeconds = tree["gracePeriodSeconds"]?.int.flatMap { Int(exactly: $0) }
         if let grace = gracePeriodSeconds, grace < 0 { gracePeriodSeconds = 1 }

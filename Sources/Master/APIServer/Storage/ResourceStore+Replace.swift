@@ -101,7 +101,7 @@ extension ResourceStore {
         }
     }
 
-    /// As upstream's patch library writes it: members in order of their names, but for the metadata.
+    /// The tree with its members sorted by name, except inside the metadata, as upstream's patch library writes it.
     private static func sortedMembers(_ tree: JSON) -> JSON {
         guard let metadata = tree["metadata"] else { return tree.sorted }
         var sorted = tree.sorted

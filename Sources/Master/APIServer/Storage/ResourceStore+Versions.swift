@@ -68,7 +68,7 @@ extension ResourceStore {
         return call.gvr == Definition.resource && view.allowsCompressedValues ? StoredObject.compressed(value) : value
     }
 
-    /// The conversion that a new object still needs; nil: none.
+    /// The webhook conversion that a new object needs before it is stored, if any.
     func unconverted(
         _ object: JSON, _ call: WriteCall, unchanged: (value: [UInt8], outcome: WriteOutcome)? = nil
     ) -> UnconvertedObject? {

@@ -206,7 +206,7 @@ extension ResourceStore {
                 eventLease.forget()
                 throw StoreRefusal.status(error)
             case .held:
-                // The write depends on another write to this namespace's quota that is still in flight.
+                // The write must first wait for other writes to this namespace that are in flight.
                 await quotas.wait(charge.namespace)
                 return nil
             case .refused(let error):

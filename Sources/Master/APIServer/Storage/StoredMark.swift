@@ -6,7 +6,8 @@ import Objects
 
 /// A substring that occurs in every matching object.
 struct StoredMark: Sendable {
-    /// Longer texts, which no label or name has, are looked for by reading the objects.
+    /// The maximum length of a mark. Longer strings, which no label or name has, are searched for by reading the
+    /// objects.
     private static let bytesMax = 1000
     private let text: [UInt8]
     /// The shift table of Horspool's search, indexed by the byte under the end of the pattern.
@@ -39,7 +40,7 @@ struct StoredMark: Sendable {
         }
     }
 
-    /// Fields of built-in kinds that are texts in every version of their kind, and have no default.
+    /// Fields of built-in kinds that are strings in every version of their kind, and have no default.
     private static let textFields: Set<String> = [
         "spec.nodeName", "involvedObject.name", "involvedObject.uid", "regarding.name", "regarding.uid"
     ]

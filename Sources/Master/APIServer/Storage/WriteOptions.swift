@@ -23,7 +23,7 @@ struct WriteOptions {
         throw refuse("FieldValueNotSupported", "Unsupported value: [\(shown)]: supported values: \"All\"", "dryRun")
     }
 
-    /// Only an apply can be forced.
+    /// Rejects the `force` option, which only an apply may use.
     func checkForce(_ value: String?) throws(StatusError) {
         if value == nil { return }
         throw refuse("FieldValueForbidden", "Forbidden: may not be specified for non-apply patch", "force")

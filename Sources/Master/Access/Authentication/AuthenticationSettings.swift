@@ -23,7 +23,7 @@ package struct AuthenticationSettings: Sendable {
     package typealias Problem = SettingsProblem
 
     package var issuers: [IssuerRules] = []
-    /// nil: the file does not contain it, and the flag decides.
+    /// The settings for anonymous requests; nil if the file has none, and the flag decides.
     package var anonymous: AnonymousAccess?
 
     package init() {}

@@ -14,7 +14,7 @@ package struct FrontProxySettings: Sendable, Equatable {
 
     package init() {}
 
-    /// nil: the certificate may not name users, or the headers name none.
+    /// The user in a front proxy's headers; nil if its certificate may not name users, or if the headers name none.
     func user(_ proxy: FrontProxy) -> UserInfo? {
         guard allowedNames.isEmpty || allowedNames.contains(proxy.commonName) else { return nil }
         let headers = proxy.headers.map { (name: $0.name.lowercased(), value: $0.value) }

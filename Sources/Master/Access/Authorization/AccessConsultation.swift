@@ -42,7 +42,7 @@ package final class AccessConsultation: Sendable {
     /// Does work whose questions are recorded here.
     func during<Value>(_ work: () -> Value) -> Value { Self.$current.withValue(self, operation: work) }
 
-    /// nil: the question was recorded.
+    /// The webhook's known decision. If there is none yet, records the question and returns nil.
     func answer(to question: AccessQuestion) -> AuthorizationDecision? {
         state.withLock { state in
             if let known = state.answers[question] { return known }

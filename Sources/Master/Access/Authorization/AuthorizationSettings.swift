@@ -16,7 +16,7 @@ package struct AuthorizationSettings: Sendable {
     /// Whether the order comes from a file, which may change while the master runs.
     package private(set) var isFromFile = false
 
-    /// The order that every master has unless told otherwise.
+    /// The default order of authorizers.
     package init() {}
 
     package typealias Problem = SettingsProblem
@@ -35,7 +35,7 @@ package struct AuthorizationSettings: Sendable {
     private static let known: [String: Step] = [
         "Node": .node, "RBAC": .roles, "AlwaysAllow": .everybody, "AlwaysDeny": .nobody
     ]
-    /// As in kube-apiserver's messages.
+    /// The authorization modes, as kube-apiserver's messages name them.
     private static let names = ["ABAC", "AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"]
 }
 

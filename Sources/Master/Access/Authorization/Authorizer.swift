@@ -7,7 +7,7 @@ import Objects
 package struct Authorizer: Sendable {
     package let roles: RoleAuthorizer
     let nodes: NodeAuthorizer
-    /// nil: Node, then RBAC.
+    /// The configured authorizers; nil for the default, Node and then RBAC.
     let chain: AuthorizerChain?
 
     package init(

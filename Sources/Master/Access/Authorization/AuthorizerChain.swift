@@ -54,7 +54,7 @@ package final class AuthorizerChain: Sendable {
 }
 
 extension Authorizer {
-    /// By the steps of a chain; the user is no member of system:masters.
+    /// Asks the steps of a chain in order until one has an opinion. The caller has already handled system:masters.
     func authorize(
         _ request: RequestAttributes, _ steps: [AuthorizerChain.Step], _ reader: any ObjectReader
     ) -> AuthorizationDecision {

@@ -74,7 +74,7 @@ struct RoleIndex: Sendable {
         }
     }
 
-    /// All rules of a user, and the texts of roles that are missing.
+    /// All rules of a user, and an error message for each missing role.
     func rules(for user: UserInfo, namespace: String) -> (rules: [PolicyRule], errors: [String]) {
         var all: [PolicyRule] = []
         var errors: [String] = []

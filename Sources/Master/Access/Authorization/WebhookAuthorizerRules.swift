@@ -23,7 +23,7 @@ package struct WebhookAuthorizerRules: Sendable {
     private static let conditionsMax = 64
     private static let timeoutMax = Duration.seconds(30)
 
-    /// By the older flags.
+    /// The rules for a webhook that is configured with the older flags instead of a file.
     package init(kubeconfig: String) {
         name = "default"
         self.kubeconfig = kubeconfig
@@ -35,7 +35,7 @@ package struct WebhookAuthorizerRules: Sendable {
     }
 }
 
-/// From the file.
+/// Reading the configuration file.
 extension WebhookAuthorizerRules {
     init(_ tree: JSON, name: String, at path: FieldPath, _ issues: inout Issues) {
         self.name = name
@@ -131,7 +131,7 @@ extension WebhookAuthorizerRules {
         case failed(String)
     }
 
-    /// Whether the webhook is asked. `review`: the specification of the question, with all texts.
+    /// Whether the match conditions select a request. `review` is the review's `spec`, including empty strings.
     func match(_ review: JSON) -> Match {
         var failures: [String] = []
         for condition in conditions {

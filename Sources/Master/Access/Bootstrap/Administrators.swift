@@ -3,7 +3,7 @@
 import API
 
 package enum Administrators {
-    /// As kubeadm's `kubeadm:cluster-admins`.
+    /// The administrators' group, like kubeadm's `kubeadm:cluster-admins`.
     package static let group = "tern:cluster-admins"
     /// An annotation on kube-system, which cannot be deleted. It records that the binding has been created once.
     static let annotation = "tern.local/cluster-admins"

@@ -94,7 +94,7 @@ package final class AdmissionRegistry: Sendable {
         return all
     }
 
-    /// nil: no webhook and no policy can match the request.
+    /// The webhooks and policies that can match the request; nil if there are none.
     package func choice(_ request: RequestShape, _ schema: SchemaTable) -> Choice? {
         if all.isEmpty || request.resource.group == KindTable.admissionGroup { return nil }
         let choice = known.withLock { known -> Choice in

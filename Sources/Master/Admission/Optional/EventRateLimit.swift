@@ -19,7 +19,7 @@ package struct EventLimit: Sendable, Equatable {
     /// The number of namespaces, users or objects that are remembered.
     package var keysMax = 4096
 
-    /// From the file of `--admission-control-config-file`; empty: it sets no limits.
+    /// Reads the limits from the file of `--admission-control-config-file`; empty if it sets none.
     package static func all(file: JSON) throws(PluginChoice.Problem) -> [EventLimit] {
         var limits: [EventLimit] = []
         for plugin in file[list: "plugins"] where plugin["name"] == "EventRateLimit" {

@@ -11,7 +11,7 @@ package struct PluginChoice: Sendable, Equatable {
         case podNodeSelector = "PodNodeSelector"
     }
 
-    /// On unless disabled.
+    /// The plugins that are enabled by default.
     package enum Standard: String, Sendable, CaseIterable {
         case defaultIngressClass = "DefaultIngressClass"
         case defaultStorageClass = "DefaultStorageClass"

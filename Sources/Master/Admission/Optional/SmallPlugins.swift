@@ -88,7 +88,7 @@ package struct PodNodeSelector: AdmissionPlugin {
         throw write.forbidden("pod node label selector conflicts with its namespace node label selector")
     }
 
-    /// nil: this is no new pod.
+    /// The node selector from the namespace's annotation; nil if the write does not create a pod.
     private func selector(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) -> [String: String]? {
         guard write.isCore("pods"), write.operation == .create else { return nil }
         let namespace = reader.get(.namespaces, namespace: nil, name: write.attributes.namespace)

@@ -64,7 +64,7 @@ struct DeviceStatusRights: AdmissionPlugin {
                 + (first ?? ""))
     }
 
-    /// nil: the user has the right.
+    /// The message that denies the request; nil if it is authorized.
     private func refusal(_ asked: RequestAttributes, _ reader: any ObjectReader) -> String? {
         let decision = authorizer.authorize(asked, reader: reader)
         return decision.outcome == .allowed ? nil : Refusals.refused(asked, decision).message

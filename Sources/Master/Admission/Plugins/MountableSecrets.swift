@@ -13,7 +13,7 @@ struct MountableSecrets {
     private let secrets: Set<String>
     private let pullSecrets: Set<String>
 
-    /// nil: the account limits nothing.
+    /// Reads the Secrets that a ServiceAccount allows; nil if it does not restrict them.
     init?(_ account: JSON) {
         guard let value = account.annotations[ServiceAccountKind.mountable], Self.trueTexts.contains(value) else {
             return nil
@@ -42,7 +42,7 @@ struct MountableSecrets {
         return nil
     }
 
-    /// The same for containers that are added to a running pod.
+    /// The reason to reject the pod's ephemeral containers, if they use a Secret that is not allowed.
     func refusalOfEphemeral(_ pod: JSON) -> String? {
         refusal(pod["spec"]?[list: "ephemeralContainers"] ?? [], "ephemeral container")
     }

@@ -47,7 +47,7 @@ struct PodPriority: AdmissionPlugin {
             .min { ($0["value"]?.int ?? 0) < ($1["value"]?.int ?? 0) }
     }
 
-    /// Only one class may be the default.
+    /// Rejects a second default PriorityClass.
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.attributes.group == "scheduling.k8s.io", write.attributes.resource == "priorityclasses",
             write.operation != .delete,

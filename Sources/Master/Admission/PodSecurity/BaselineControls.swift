@@ -188,7 +188,7 @@ extension PodSecurityStandards {
             detail: "\(setters) set forbidden securityContext.seLinuxOptions: \(what.joined(separator: "; "))")
     }
 
-    /// Before 1.19 annotations named the profiles.
+    /// Checks the annotations that named seccomp profiles before Kubernetes 1.19.
     private static func seccompAnnotations(_ pod: SecuredPod) -> PodSecurityViolation? {
         let keys =
             [PodAnnotationValidation.seccompPod]

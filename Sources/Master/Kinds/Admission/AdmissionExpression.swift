@@ -107,7 +107,7 @@ package struct MatchConditions: Sendable {
 }
 
 extension String {
-    /// Without white space at both ends.
+    /// The string without white space at both ends.
     package var trimmedSpace: String {
         var text = self[...]
         while text.first?.isWhitespace == true { text.removeFirst() }

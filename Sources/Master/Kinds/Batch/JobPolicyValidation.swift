@@ -176,7 +176,7 @@ enum JobIndexText {
 }
 
 extension Issues {
-    /// Without the value, which is too large to show.
+    /// Reports an invalid field without its value, which is too large to show.
     mutating func invalidWhole(_ path: FieldPath, _ detail: String) {
         add([
             FieldError(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)

@@ -47,7 +47,7 @@ extension StoredKind {
     package func fill(_ write: inout WriteRequest) {}
     package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {}
     package func check(_ object: JSON, _ issues: inout Issues) {}
-    /// By default the new object must pass what a create must pass.
+    /// By default an updated object must pass the checks of a create.
     package func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource.isEmpty { check(new, &issues) }
     }
@@ -84,7 +84,7 @@ extension StoredKind {
         object = kept
     }
 
-    /// By default anything but metadata and status counts.
+    /// By default any change outside the metadata and the status raises the generation.
     package func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
         let ignored: Set<String> = ["metadata", "status", "kind", "apiVersion"]
         let names = Set((new.object?.keys ?? []) + (old.object?.keys ?? [])).subtracting(ignored)

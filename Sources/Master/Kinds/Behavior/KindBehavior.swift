@@ -7,11 +7,11 @@ import Objects
 /// The behaviour of one kind. Every method has a default (KindBehavior+Defaults.swift), so that a kind implements only
 /// its differences. Values in, values out; no I/O.
 package protocol KindBehavior: Sendable {
-    /// Before validation of a create: clears what clients may not set (status), sets what the server sets
-    /// (spec.finalizers of a Namespace, generation, phase).
+    /// Called before a create is validated. Clears the fields that clients may not set (status), and sets those that
+    /// the server owns (spec.finalizers of a Namespace, generation, phase).
     func prepareForCreate(_ write: inout WriteRequest)
-    /// Before validation of an update; `subresource` "" is the object itself. Keeps what this path may not change,
-    /// bumps generation.
+    /// Called before an update is validated; `subresource` is empty for the object itself. Restores the fields that
+    /// this subresource may not change, and raises the generation.
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]

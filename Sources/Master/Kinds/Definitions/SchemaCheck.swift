@@ -203,7 +203,7 @@ extension SchemaCheck {
         "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"
     ]
 
-    /// Checks the texts of validation rules; the expressions are compiled later.
+    /// Checks the string fields of validation rules; the expressions are compiled later.
     private mutating func rules(_ tree: JSON, _ path: FieldPath) {
         for (index, rule) in (tree["x-kubernetes-validations"]?.elements ?? []).enumerated() {
             let path = path["x-kubernetes-validations"][index]

@@ -93,7 +93,7 @@ package struct LimitRangeKind: StoredKind {
         }
     }
 
-    /// With six digits after the point, as Kubernetes prints it.
+    /// Formats a number with six decimal places, as Kubernetes prints it.
     package static func decimal(_ value: Double) -> String {
         let millionths = Int64((min(value, 1e12) * 1e6).rounded())
         let rest = String(millionths % 1_000_000)

@@ -32,7 +32,7 @@ enum AffinityValidation {
         for (i, term) in list.enumerated() { nodeTerm(term, at: terms[i], checksValues: true, &issues) }
     }
 
-    /// In preferred terms upstream accepts any value.
+    /// Checks a node selector term. `checksValues` is false for preferred terms, where upstream accepts any value.
     private static func nodeTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
         for (i, requirement) in term[list: "matchExpressions"].enumerated() {
             let here = path["matchExpressions"][i]
@@ -44,7 +44,7 @@ enum AffinityValidation {
         }
     }
 
-    /// Only a node's name can be matched.
+    /// Checks an entry of `matchFields`, which can match only the node's name.
     private static func field(_ requirement: JSON, at path: FieldPath, _ issues: inout Issues) {
         let values = requirement[list: "values"]
         if ["In", "NotIn"].contains(requirement[text: "operator"]) {

@@ -31,7 +31,7 @@ enum ClaimValidation {
         modes(given, at: path, &issues)
     }
 
-    /// Of claims and of volumes.
+    /// Checks the access modes of a claim or a volume.
     static func modes(_ given: [JSON], at path: FieldPath, _ issues: inout Issues) {
         for mode in given { issues.oneOf(path, mode, known) }
         let named = Set(given.compactMap(\.string)).intersection(known)

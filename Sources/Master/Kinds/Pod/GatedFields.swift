@@ -8,7 +8,7 @@ enum GatedFields {
         if spec["schedulingGroup"] != nil && old?["schedulingGroup"] == nil { spec["schedulingGroup"] = .none }
     }
 
-    /// The same for the template of a workload.
+    /// Drops the gated fields from the pod template of a workload.
     static func dropFromTemplate(_ object: inout JSON, old: JSON?) {
         guard object["spec", "template", "spec"] != nil else { return }
         object.modify("spec") { spec in

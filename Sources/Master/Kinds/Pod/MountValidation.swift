@@ -12,7 +12,7 @@ struct MountValidation {
         self.devices(devices, beside: mounts, at: path["volumeDevices"], &issues)
     }
 
-    /// As in Kubernetes, errors omit the index from some of these paths.
+    /// Checks a container's volume mounts. As in Kubernetes, some errors omit the index from their path.
     private func mounts(
         _ mounts: [JSON], beside devices: [JSON], of container: JSON, at path: FieldPath, _ issues: inout Issues
     ) {

@@ -105,7 +105,7 @@ package enum PodAnnotationValidation {
 package enum AppArmorAnnotation {
     package static let prefix = "container.apparmor.security.beta.kubernetes.io/"
 
-    /// The profile as the field says it; nil when the annotation names none.
+    /// Converts an AppArmor annotation to the value of the profile field; nil if it names no profile.
     static func profile(_ annotation: String) -> JSON? {
         switch annotation {
         case "unconfined": return ["type": "Unconfined"]

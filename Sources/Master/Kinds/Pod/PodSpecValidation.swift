@@ -61,7 +61,7 @@ struct PodSpecValidation {
         return names
     }
 
-    /// On the host's network a port of a container is a port of the host.
+    /// Checks that each `hostPort` equals its `containerPort` if the pod uses the host's network.
     private func hostPorts(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostNetwork"] == true else { return }
         for (i, container) in spec[list: "containers"].enumerated() {
@@ -222,7 +222,7 @@ extension PodSpecValidation {
         }
     }
 
-    /// As `template`, for an update: what was wrong before stays allowed.
+    /// Checks an updated template. Errors that the old template already had are not reported.
     static func template(_ template: JSON?, replacing old: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let old, template == old { return }
         var found = Issues()

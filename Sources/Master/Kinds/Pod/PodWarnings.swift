@@ -10,7 +10,7 @@ struct PodWarnings {
     private var path: FieldPath { root["spec"] }
     private let isTemplate: Bool
 
-    /// Of a pod, or of a workload's template at `root`.
+    /// The warnings for a pod, or for a workload's template at `root`.
     static func of(_ pod: JSON, at root: FieldPath) -> [String] {
         let warnings = PodWarnings(pod, at: root)
         return warnings.nodes() + warnings.oldAnnotations() + VolumeWarnings.of(warnings.spec, at: warnings.path)
@@ -24,7 +24,7 @@ struct PodWarnings {
         isTemplate = root != .root
     }
 
-    /// Of a workload whose template is new or changed.
+    /// The warnings for a workload's template, if it is new or changed.
     static func ofTemplate(_ write: WriteRequest, at member: String = "spec.template") -> [String] {
         let place = member.split(separator: ".").map(String.init)
         let template = write.object.value(at: place)

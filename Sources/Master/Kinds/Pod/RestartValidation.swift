@@ -6,7 +6,7 @@ enum RestartValidation {
     private static let rulesMax = 20
     private static let exitCodesMax = 255
 
-    /// A container's own policy; the pod's holds where it names none.
+    /// Checks a container's own restart policy and rules. Without them the pod's policy applies.
     static func check(_ container: JSON, isInit: Bool, at path: FieldPath, _ issues: inout Issues) {
         let rules = container[list: "restartPolicyRules"]
         if container.has("restartPolicy") {

@@ -4,7 +4,7 @@ import API
 package enum TopologyLabels {
     private static let keys = ["topology.kubernetes.io/region", "topology.kubernetes.io/zone"]
 
-    /// An unknown node gives none.
+    /// Copies the node's topology labels to `object`. Does nothing if the node is unknown.
     package static func copy(from node: JSON?, to object: inout JSON) {
         for key in keys {
             if let value = node?["metadata", "labels", key] { object["metadata", "labels", key] = value }

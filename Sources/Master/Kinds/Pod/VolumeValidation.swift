@@ -7,7 +7,7 @@ struct VolumeValidation {
     /// The pod's metadata; nil for a template.
     var pod: JSON?
 
-    /// In the order in which upstream looks for them.
+    /// The volume sources, in the order in which upstream checks them.
     private static let sources = [
         "emptyDir", "hostPath", "gitRepo", "gcePersistentDisk", "awsElasticBlockStore", "secret", "nfs", "iscsi",
         "glusterfs", "flocker", "persistentVolumeClaim", "rbd", "cinder", "cephfs", "quobyte", "downwardAPI", "fc",

@@ -32,7 +32,7 @@ enum VolumeWarnings {
         gone.filter { volume.has($0.source) }.map { "\(path[$0.shown].text): \($0.since)" }
     }
 
-    /// Of a claim's `resources`.
+    /// The warnings about fractional storage amounts in a claim's `resources`.
     static func amounts(_ resources: JSON?, at path: FieldPath) -> [String] {
         ["requests", "limits"].compactMap { list in
             guard let value = Quantity(resources?[list, "storage"]), !value.isWhole else { return nil }

@@ -28,7 +28,7 @@ struct AutoscalerKind: StoredKind {
 enum AutoscalerValidation {
     private static let windowSecondsMax: Int64 = 3600
     private static let periodSecondsMax: Int64 = 1800
-    /// In the order in which upstream looks for them, with the type that goes with each.
+    /// The metric sources with their types, in the order in which upstream checks them.
     private static let sources = [
         ("object", "Object"), ("external", "External"), ("pods", "Pods"), ("resource", "Resource"),
         ("containerResource", "ContainerResource")

@@ -9,7 +9,7 @@ struct PersistentVolumeValidation {
     /// A spec inside a VolumeAttachment: only what a driver needs to attach.
     var isInline: Bool
 
-    /// In the order in which upstream looks for them.
+    /// The volume sources, in the order in which upstream checks them.
     private static let sources = [
         "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "glusterfs", "flocker", "nfs", "rbd", "quobyte",
         "cephfs", "iscsi", "cinder", "fc", "flexVolume", "azureFile", "vsphereVolume", "photonPersistentDisk",

@@ -66,7 +66,7 @@ package enum Metadata {
         if bytes > annotationBytesMax { issues.tooLong(path, bytesMax: annotationBytesMax) }
     }
 
-    /// As in Kubernetes, errors omit the index from these paths.
+    /// Checks the owner references. As in Kubernetes, errors omit the index from their path.
     private static func ownerReferences(_ value: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.ownerReferences"
         let all = JSON.array((value?.elements ?? []).map(OwnerReferences.printed))

@@ -34,7 +34,7 @@ package enum OwnerReferences {
         return parts.count <= 2 && parts.last?.isEmpty == false
     }
 
-    /// A reference in an error's text: Kubernetes' order of members, and texts although they are empty.
+    /// An owner reference as error messages show it: in Kubernetes' member order, and including empty strings.
     static func printed(_ owner: JSON) -> JSON {
         var shown: JSON = [:]
         for member in ["apiVersion", "kind", "name", "uid"] { shown[member] = .string(owner[text: member]) }

@@ -31,7 +31,7 @@ package enum Selectors {
         issues.invalid(path["key"], .string(key), Names.qualifiedName(key))
     }
 
-    /// As many values as the operator takes; false for an unknown operator.
+    /// Checks that the number of values suits the operator. Returns false for an unknown operator.
     @discardableResult
     package static func checkCount(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool = false, _ issues: inout Issues

@@ -135,7 +135,8 @@ struct StatefulSetKind: StoredKind {
         }
     }
 
-    /// As the pods will have it: with the claims as volumes, and with host names of their own.
+    /// The template as its pods will use it: with the claims as volumes, and without `hostname` and `subdomain`, which
+    /// the controller sets.
     private func template(_ spec: JSON) -> JSON {
         var template = spec["template"] ?? [:]
         let names = spec[list: "volumeClaimTemplates"].map(\.name)

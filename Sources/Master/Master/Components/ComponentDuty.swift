@@ -131,7 +131,7 @@ final class ComponentDuty: Duty {
         do { return try JSON.parse(text)["startedAt"]?.string } catch { return nil }
     }
 
-    /// nil: it does not answer.
+    /// The body of the response to a GET; nil if the host does not answer.
     private func ask(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
         let endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure)
         do {

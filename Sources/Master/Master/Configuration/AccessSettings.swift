@@ -18,7 +18,7 @@ package struct AccessSettings: Sendable {
     /// PEM of the CAs of front proxies; nil: the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
-    /// For issuers and webhooks outside the cluster.
+    /// The HTTP proxy for issuers and webhooks outside the cluster.
     package var outboundProxy = OutboundProxy()
     /// Whether API Priority and Fairness is enabled.
     package var isFair = true
@@ -27,7 +27,7 @@ package struct AccessSettings: Sendable {
 
     package init() {}
 
-    /// nil: the master has no settings of its own for authorization.
+    /// The configured chain of authorizers; nil if the master uses the default.
     func authorizers(
         _ metrics: MetricsRegistry, group: any EventLoopGroup, logger: Logger
     ) -> AuthorizerChain? {

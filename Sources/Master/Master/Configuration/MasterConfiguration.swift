@@ -38,7 +38,7 @@ package struct InitialMember: Hashable, Sendable {
         return Set(members.map(\.name)).count == members.count && !members.isEmpty ? members : nil
     }
 
-    /// The same on every master: a hash of the name and the cluster's token.
+    /// The member's ID: a hash of its name and the cluster's token, so that every master computes the same.
     package func id(token: String) -> PeerID { PeerID(max(1, fnv64("\(token)/\(name)"))) }
 }
 
@@ -55,7 +55,7 @@ package struct MasterConfiguration: Sendable {
     package var listenHost = "0.0.0.0"
     package var apiPort = 6443
     package var peerPort = 2380
-    /// The port of the store's etcd v3 interface, mutual TLS with the store's CA; 0: none.
+    /// The port of the store's etcd v3 interface, which requires mutual TLS with the store's CA; 0 disables it.
     package var etcdPort = 2379
     /// The monitoring ports of kube-controller-manager and kube-scheduler; 0 disables a port.
     package var controllerManagerPort = 0
@@ -79,9 +79,9 @@ package struct MasterConfiguration: Sendable {
     /// Passed to joining workers: whether they enforce NetworkPolicies and run the service proxy.
     package var hasPolicies = true
     package var hasProxy = true
-    /// For workers that join: containers get the runtime's seccomp profile unless they name one.
+    /// Whether containers get the runtime's seccomp profile unless they name one. Passed to workers that join.
     package var hasSeccompDefault = false
-    /// For workers that join: processes that one pod may have; -1: any number.
+    /// The limit on the processes of one pod; -1 for no limit. Passed to workers that join.
     package var podProcessesMax: Int64 = -1
     package var nodeMonitorPeriodMilliseconds: Int64 = 1000
     package var nodeMonitorGraceMilliseconds: Int64 = 8000
@@ -98,7 +98,7 @@ package struct MasterConfiguration: Sendable {
     package var restart: (@Sendable () -> Void)?
     /// Encryption at rest.
     package var encryption = EncryptionSettings()
-    /// For all ports of this master.
+    /// The TLS versions and cipher suites of all ports of this master.
     package var tlsRules = TLSRules()
     /// Where spans of requests are sent; nil: requests are not traced.
     package var tracing: TracerSettings?

@@ -18,7 +18,7 @@ package struct ServiceAccountSettings: Sendable {
 
     package init() {}
 
-    /// Of a cluster whose operator names none.
+    /// The default issuer of service account tokens.
     package static func usualIssuer(domain: String) -> String { "https://kubernetes.default.svc.\(domain)" }
 
     /// The accepted issuers; the first one signs. The default issuer stays accepted, because pods keep using their

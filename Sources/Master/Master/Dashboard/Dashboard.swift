@@ -34,7 +34,7 @@ struct Dashboard: MasterPages {
 
     // MARK: Masters
 
-    /// Each member with its own report; null for one that does not answer.
+    /// The masters, each with the status that it reports itself, or null if it does not answer.
     private func masters() async -> JSON {
         let status = replica.status
         var reports = await peers.ask("/tern/status")

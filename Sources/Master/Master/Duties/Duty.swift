@@ -48,7 +48,7 @@ extension Duty {
 package final class Duties: Sendable {
     private struct Lane {
         let duty: any Duty
-        /// Only the latest leadership state matters. nil means that this master does not lead.
+        /// Delivers the latest leadership state, dropping older ones. Nil means that this master does not lead.
         let terms: AsyncStream<LeaderTerm?>.Continuation
         let task: Task<Void, Never>
 

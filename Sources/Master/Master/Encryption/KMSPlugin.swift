@@ -48,7 +48,7 @@ final class KMSPlugin: ValueSealer {
         client = KMSClient(settings, group: group)
     }
 
-    /// nil: the plugin is well.
+    /// The plugin's current error; nil while it is healthy.
     var problem: EncryptionError? { state.withLock { $0.problem } }
 
     // MARK: - Values

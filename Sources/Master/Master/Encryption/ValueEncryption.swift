@@ -31,7 +31,7 @@ final class ValueEncryption: Sendable {
     }
     let file: String
     private let isReread: Bool
-    /// By a flag.
+    /// Whether a flag named the configuration file.
     private let isGiven: Bool
     private let master: String
     private let replica: Replica
@@ -127,7 +127,8 @@ final class ValueEncryption: Sendable {
 
     // MARK: - Life
 
-    /// To be called when the replica has its state, and before requests are taken.
+    /// Starts the KMS plugins and the periodic checks. Call it once the replica has its state, before requests are
+    /// served.
     func start() async {
         let (configuration, plugins) = state.withLock { ($0.configuration, $0.plugins) }
         for plugin in plugins { await plugin.start() }

@@ -12,7 +12,7 @@ package struct KeyFiles: Sendable, Hashable {
     /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
 
-    /// By name. Empty: there is no such file.
+    /// The contents of the files by name; empty for a file that does not exist.
     package private(set) var contents: [String: String] = [:]
 
     package init(directory: String) throws(PKIError) {
@@ -85,13 +85,14 @@ package struct KeyFiles: Sendable, Hashable {
         return KeyFacts(signer: signer, trusted: trusted, next: next)
     }
 
-    /// False: another CA signed this one. The certificates above it are no replacement that is half done.
+    /// Whether Tern can rotate this key. It cannot if another CA signed it; the further certificates in its file are
+    /// then its chain, not an unfinished rotation.
     package func isReplaceable(_ key: ClusterKey) throws(PKIError) -> Bool {
         if key == .serviceAccounts { return true }
         return try authority(key).isSelfSigned
     }
 
-    /// Of every certificate in a PEM text.
+    /// The fingerprints of all certificates in a PEM text.
     package static func fingerprints(_ pem: String) throws(PKIError) -> [String] {
         var found: [String] = []
         for der in try pemCertificates(pem) { found.append(try ClientCertificate(der: der).fingerprintSHA256) }
@@ -110,7 +111,7 @@ package struct KeyFiles: Sendable, Hashable {
 
     private func nextKey(_ key: ClusterKey) -> String? { contents["\(key.file).next.key"] }
 
-    /// nil: its certificate is not trusted.
+    /// The CA that has the private key `pem`; nil if its certificate is not among the trusted ones.
     private func nextAuthority(_ key: ClusterKey, _ pem: String) throws(PKIError) -> CertificateAuthority? {
         do throws(PKIError) {
             return try CertificateAuthority(certificatePEM: self["\(key.file).crt"], keyPEM: pem)
@@ -154,7 +155,7 @@ package struct KeyFiles: Sendable, Hashable {
         self["\(key.file).next.key"] = ""
     }
 
-    /// Only the key that signs is trusted from now on.
+    /// Removes all keys except the one that signs, so that only it is trusted.
     package mutating func forgetOthers(_ key: ClusterKey) throws(PKIError) {
         self["\(key.file).next.key"] = ""
         if key == .serviceAccounts {

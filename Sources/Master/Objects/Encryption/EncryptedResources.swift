@@ -16,7 +16,7 @@ enum EncryptedResources {
 
         var isEverything: Bool { resource == "*" && group == "*" }
 
-        /// As a file names it.
+        /// The name in the notation of the configuration file.
         var text: String { group.isEmpty && resource != "*" ? resource : "\(resource).\(group)" }
     }
 

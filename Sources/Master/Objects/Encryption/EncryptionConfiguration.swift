@@ -7,7 +7,7 @@ package struct EncryptionConfiguration: Sendable {
     /// A KMS v2 plugin.
     package struct Plugin: Hashable, Sendable {
         package var name: String
-        /// Of its Unix socket.
+        /// The path of the plugin's Unix socket.
         package var socket: String
         package var timeoutMilliseconds: Int64
 
@@ -22,7 +22,7 @@ package struct EncryptionConfiguration: Sendable {
     }
     /// The first provider writes, all read.
     package struct Entry: Sendable {
-        /// As `secrets`, `deployments.apps`, `*.`, `*.apps` and `*.*`.
+        /// The resources, in forms such as `secrets`, `deployments.apps`, `*.`, `*.apps` and `*.*`.
         package var resources: [String]
         package var providers: [Provider]
     }

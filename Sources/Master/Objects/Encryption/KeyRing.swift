@@ -8,7 +8,7 @@ package final class KeyRing: ValueOpener {
     /// The provider of new values of all objects below a prefix.
     private struct Rule: Sendable {
         var prefix: [UInt8]
-        /// nil: they are stored as they are.
+        /// Encrypts the values under this prefix; nil if they are stored unencrypted.
         var writer: (any ValueSealer)?
     }
     /// The most specific one first.
@@ -53,13 +53,13 @@ package final class KeyRing: ValueOpener {
         providers.first?.isEmpty == false ? providers.flatMap { $0 } : []
     }
 
-    /// Of all keys.
+    /// The fingerprints of all keys.
     package var fingerprints: Set<String> { Set(readers.map(\.fingerprint)) }
 
     /// Whether new values of any kind are encrypted.
     package var encrypts: Bool { rules.contains { $0.writer != nil } }
 
-    /// nil: the values of this key are stored as they are.
+    /// The sealer that encrypts the values of `key`; nil if they are stored unencrypted.
     package func writer(for key: Key) -> (any ValueSealer)? {
         for rule in rules where key.bytes.starts(with: rule.prefix) { return rule.writer }
         return nil

@@ -14,7 +14,8 @@ package protocol ValueSealer: Sendable {
     func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8]
     /// Whether new values are still encrypted as this one.
     func isCurrent(_ sealed: ArraySlice<UInt8>) -> Bool
-    /// The same on all masters that have the same key under this prefix; tells nothing about the key.
+    /// An identifier that is equal on all masters that have the same key under this prefix. It reveals nothing about
+    /// the key.
     var fingerprint: String { get }
 }
 
@@ -26,7 +27,7 @@ package struct NamedKey: ValueSealer {
     package enum Provider: String, Sendable, CaseIterable {
         case aesgcm, aescbc, secretbox
 
-        /// In bytes.
+        /// The allowed key sizes in bytes.
         var keySizes: [Int] { self == .secretbox ? [32] : [16, 24, 32] }
     }
 

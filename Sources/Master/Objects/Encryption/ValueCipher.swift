@@ -79,7 +79,7 @@ package enum ValueCipher: Sendable {
         return text
     }
 
-    /// From the system's generator.
+    /// Random bytes from the system's generator.
     package static func random(_ count: Int) -> [UInt8] {
         SymmetricKey(size: SymmetricKeySize(bitCount: 8 * count)).withUnsafeBytes { Array($0) }
     }

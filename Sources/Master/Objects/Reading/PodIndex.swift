@@ -17,7 +17,7 @@ package final class PodIndex: Sendable {
 
     private struct Entry {
         var node: String
-        /// Of the text of the spec.
+        /// The hash of the serialized spec.
         var specHash: Int
         var references: PodReferences
     }
@@ -37,7 +37,7 @@ package final class PodIndex: Sendable {
     }
 
     private struct State {
-        /// Nil: not built yet.
+        /// The index; nil until it is built.
         var entries: Entries?
         /// Counts the times that the index was begun again.
         var age = 0

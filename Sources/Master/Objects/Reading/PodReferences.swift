@@ -56,7 +56,7 @@ package struct PodReferences: Sendable, Hashable {
     }
 }
 
-/// The references of a pod's spec to other objects of the API; a mirror pod may have none.
+/// The references from a pod's spec to other API objects. A mirror pod must not have any.
 package enum PodNeeds {
     private static let plainVolumes: Set<String> = [
         "awsElasticBlockStore", "azureDisk", "cephfs", "cinder", "downwardAPI", "emptyDir", "fc", "flexVolume",
@@ -76,8 +76,8 @@ package enum PodNeeds {
         "clusterTrustBundle": "clustertrustbundles", "podCertificate": "podcertificates"
     ]
 
-    /// Kubernetes' message for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind
-    /// of volume counts as a reference.
+    /// Kubernetes' description of the first kind of object that the pod refers to; nil if it refers to none. An unknown
+    /// kind of volume counts as a reference.
     package static func first(of pod: JSON) -> String? {
         let references = PodReferences(pod)
         if !references.account.isEmpty { return "serviceaccounts" }

@@ -9,11 +9,11 @@ import Synchronization
 package final class StoreFollower: Sendable {
     /// Notifications, in this order: `began`, changes, `lost`, `began` and so on.
     package enum News: Sendable {
-        /// The store's view shows every change up to this revision. Later ones are told.
+        /// The store's view shows every change up to this revision. Later changes will be delivered.
         case began(Revision)
         /// The changes of one revision. Sent by the replica's thread, which must not wait.
         case changed(Revision, [KVEvent])
-        /// Every change up to this revision was told.
+        /// Every change up to this revision was delivered.
         case reached(Revision)
         /// Changes may be missing until it begins again.
         case lost

@@ -51,7 +51,7 @@ package final class TreeCache: Sendable {
     private struct Entry {
         var revision: Revision
         var apiVersion: String
-        /// Of the definition of a custom resource.
+        /// The edition of the CRD, if the object is a custom resource.
         var edition: String?
         var tree: JSON
     }

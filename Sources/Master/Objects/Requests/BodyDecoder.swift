@@ -12,7 +12,7 @@ package enum FieldValidation: String, Sendable {
 }
 
 package struct BodyDecoder: Sendable {
-    /// Of a body that a message repeats.
+    /// The maximum number of bytes of a body that an error message repeats.
     private static let shownBytesMax = 4096
 
     package let schema: SchemaTable

@@ -34,7 +34,8 @@ package enum Identity {
         return String(decoding: Array(kept) + suffix, as: UTF8.self)
     }
 
-    /// The same name for the same uid: a write that is planned again must not change. Without a uid a random one.
+    /// A generated name that depends only on `uid`, so that it stays the same when a write is planned again. Without a
+    /// uid it is random.
     package static func name(from base: String, for uid: String) -> String {
         if uid.isEmpty { return name(from: base) }
         var rest = FNV.hash(uid.utf8)

@@ -16,10 +16,10 @@ extension JSON {
     package var sortedMembers: [JSONObject.Member] { (object?.members ?? []).sorted { $0.key < $1.key } }
 }
 
-// Structures in error texts.
+// Structures in error messages.
 extension JSON {
-    /// As Kubernetes prints a structure that has no JSON names: every field, with the names of the Go structure;
-    /// `texts` are those that are never null.
+    /// The value as Kubernetes prints a struct without JSON tags: every field, under its Go name. The fields in `texts`
+    /// are strings, which print as empty instead of null.
     package func printed(_ fields: [String], texts: Set<String> = []) -> JSON {
         .object(
             JSONObject(
@@ -79,7 +79,7 @@ extension Issues {
         if text.split(separator: "/").contains("..") { invalid(path, .string(text), "must not contain '..'") }
     }
 
-    /// As `descending`; names that begin with `..` are the kubelet's.
+    /// Checks a path like `descending`, and also rejects names that begin with `..`, which the kubelet reserves.
     package mutating func notReserved(_ path: FieldPath, _ text: String) {
         descending(path, text)
         if text.hasPrefix("..") && !text.hasPrefix("../") {

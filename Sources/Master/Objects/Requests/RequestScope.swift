@@ -3,7 +3,7 @@
 package enum RequestScope {
     @TaskLocal package static var auditID: String?
     @TaskLocal package static var times: WriteTimes?
-    /// nil: the request is not recorded.
+    /// The notes of the current request; nil if it is not audited.
     @TaskLocal package static var notes: RequestNotes?
 
     package static func annotate(_ key: String, _ value: @autoclosure () -> String) { notes?.add(key, value()) }

@@ -40,7 +40,7 @@ package struct WriteRequest: Sendable {
     }
 }
 
-/// One cause of a 422 Invalid: upstream's reasons (`FieldValueRequired`, `FieldValueInvalid`, ...) and texts.
+/// One cause of a 422 Invalid, with upstream's reason (`FieldValueRequired`, `FieldValueInvalid`, ...) and message.
 package typealias FieldError = StatusCause
 
 extension WriteRequest {

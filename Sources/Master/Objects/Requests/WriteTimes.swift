@@ -7,7 +7,7 @@ import Tracing
 
 package final class WriteTimes: Sendable {
     package struct Marks: Sendable {
-        /// Of the last attempt, in seconds since 1970.
+        /// The time at which the last attempt was proposed, in seconds since 1970.
         package var proposed: Double?
         package var committed: Double?
         package var revision = Revision.zero

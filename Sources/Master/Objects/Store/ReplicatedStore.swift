@@ -17,7 +17,7 @@ package protocol ReplicatedStore: Sendable {
     func cancel(_ watch: WatchID)
     /// A new lease: keys written under it are deleted when it expires in log time.
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID
-    /// Since when no leader is known; nil while there is one.
+    /// The time since which no leader has been known; nil while there is one.
     var leaderlessSince: ContinuousClock.Instant? { get }
     /// Whether there has been no leader for longer than requests wait for one.
     var isLeaderless: Bool { get }
@@ -27,11 +27,11 @@ package protocol ReplicatedStore: Sendable {
     var isQuarantined: Bool { get }
     /// Whether writes that make the state grow are refused for lack of space.
     var refusesGrowth: Bool { get }
-    /// Reads encrypted values; nil: there are none.
+    /// Decrypts stored values; nil if none are encrypted.
     var opener: (any ValueOpener)? { get }
     /// The transaction with those values encrypted that the configuration names.
     func sealed(_ txn: Txn) async throws(StatusError) -> Txn
-    /// The same for one value.
+    /// Encrypts one value, if the configuration says so for its key.
     func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8]
 }
 

@@ -17,7 +17,7 @@ extension StoredObject {
         return place.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.stringMap ?? [:]
     }
 
-    /// `spec.nodeName`; "" when there is none.
+    /// The object's `spec.nodeName`; empty if it has none.
     package var nodeName: String {
         let (bytes, start) = text
         let place = Self.value(of: "spec", after: start + metadataEnd, in: bytes)

@@ -19,13 +19,13 @@ package struct StoredObject: Sendable {
     private static let headerBytes = 9
     static let metadataStart = 12  // after `{"metadata":`
 
-    /// As they are stored.
+    /// The bytes as they are stored.
     package let bytes: [UInt8]
     /// Where the JSON begins, or its compressed form.
     let start: Int
     /// The size of the JSON.
     package let textBytes: Int
-    /// Of the custom resource; "" when none was recorded.
+    /// The API version in which a custom resource was stored; empty if none was recorded.
     package let version: String
     /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
@@ -110,7 +110,7 @@ package struct StoredObject: Sendable {
         return tree.map { StoredForm.shown($0, as: kind) }
     }
 
-    /// The same as a version of its resource shows it now.
+    /// The object as the given version of its resource serves it now.
     package func tree(_ resource: ResourceSchema) -> JSON? {
         guard let tree = tree(resource.kind) else { return nil }
         guard let custom = resource.custom, !resource.isServedAsStored(self) else { return tree }

@@ -11,7 +11,7 @@ package struct StoredProtobuf {
     private let resource: ResourceSchema
     /// The version of `PartialObjectMetadata`; nil for whole objects.
     private let metadataVersion: String?
-    /// Of what is transcoded: the object, or its metadata.
+    /// The type that is transcoded: that of the object, or of its metadata.
     private let schema: TypeSchema
 
     private static let definitionPrefix = "io.k8s.apimachinery.pkg.apis.meta.v1."

@@ -34,7 +34,7 @@ package enum StoredTerms {
     }
 }
 
-/// For values that are not compressed.
+/// Search terms of uncompressed values.
 extension StoredObject {
     fileprivate func addLabels(to signature: inout Signature) {
         guard var at = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes) else { return }

@@ -5,7 +5,7 @@ import API
 
 struct AllocationResult {
     let tree: JSON
-    /// The same as the scheduler counts it.
+    /// The allocation in the form in which the scheduler counts it.
     let devices: DeviceAllocation
 
     init(

@@ -20,7 +20,7 @@ package struct DeviceBook: Sendable {
     /// The capacity that claims take of a device that they share.
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var sharers: [DeviceID: Int] = [:]
-    /// By key of the claim: decided but not written yet.
+    /// The allocations that are decided but not written yet, by claim key.
     private var held: [String: Held] = [:]
     let selectors = SelectorCache()
 
@@ -69,7 +69,8 @@ extension DeviceBook {
         return old
     }
 
-    /// nil: the claim has its devices already.
+    /// Reserves a claim's devices until the allocation is written. `allocation` is nil if the claim already has its
+    /// devices.
     mutating func hold(_ claim: String, _ allocation: DeviceAllocation?, for podUID: String) {
         guard let allocation else { return }
         release(claim: claim)

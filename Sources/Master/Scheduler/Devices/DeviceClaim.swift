@@ -42,7 +42,7 @@ struct DeviceWish: Sendable {
     var name: String
     var className: String
     var selectors: [String]
-    /// nil: all devices that match.
+    /// The number of devices; nil for all devices that match.
     var count: Int?
     /// Devices that others use are allowed, and stay free for others.
     var isAdmin: Bool
@@ -84,7 +84,7 @@ struct DeviceRequest: Sendable {
 
 /// Devices of some requests share the value of an attribute, or each has another one.
 struct DeviceConstraint: Sendable {
-    /// Empty: all requests of the claim.
+    /// The requests that the constraint applies to; empty for all requests of the claim.
     var requests: Set<String>
     var attribute: String
     var isDistinct: Bool

@@ -24,9 +24,9 @@ final class DevicePool: Sendable {
 
     let id: PoolID
     let health: Health
-    /// By name: the order in which devices are tried, so that a driver can prefer some.
+    /// The slices, sorted by name. Devices are tried in this order, so that a driver can prefer some.
     let slices: [DeviceSlice]
-    /// By set and name.
+    /// The shared counters, by counter set and counter name.
     let counters: [String: [String: Quantity]]
     /// Devices that need time before a pod can use them are tried last.
     let isSlow: Bool

@@ -31,7 +31,7 @@ struct DeviceSearch {
         /// Selectors of the class, then those of the request.
         var selectors: [(place: String, selector: DeviceSelector)]
         var count: Int
-        /// For a request for all devices: these.
+        /// The devices to allocate, if the request asks for all matching devices.
         var all: [SchedulingDevice]?
     }
 

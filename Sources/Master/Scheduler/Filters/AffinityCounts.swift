@@ -5,17 +5,17 @@ import API
 
 /// The number of pods in each topology domain that attract or repel one pod. A domain is one value of a node label.
 package struct AffinityCounts: Sendable {
-    /// By the value of one label.
+    /// Numbers of pods by the value of one topology label.
     private typealias Counts = [String: Int]
     private let terms: [PodTerm]
     private let antiTerms: [PodTerm]
-    /// For each affinity term: pods that match all of them.
+    /// For each affinity term, the counts of the pods that match all affinity terms.
     private var wanted: [Counts]
     /// Pods that match all affinity terms and are in a domain.
     private var attracting = 0
-    /// For each anti-affinity term: pods that match it.
+    /// For each anti-affinity term, the counts of the pods that match it.
     private var unwanted: [Counts]
-    /// By label: pods whose own anti-affinity matches this pod.
+    /// The counts of the pods whose own anti-affinity matches this pod, by topology label.
     private var forbidden: [String: Counts] = [:]
     /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
     private let matchesItself: Bool

@@ -41,7 +41,7 @@ struct VolumeNeeds: Sendable {
     /// Claims whose volume is chosen with the node.
     private(set) var open: [String] = []
     private var bound: [SchedulingVolume] = []
-    /// For each open claim the volumes that suit it, and its class.
+    /// For each unbound claim, its class and the volumes that suit it.
     private var choices: [Choice] = []
     private struct Choice: Sendable {
         var claim: SchedulingClaim
@@ -125,7 +125,8 @@ struct NodesWithRoom: Sendable {
     private var byLabel: [String: Set<String>] = [:]
     private var others: [MatchSelector] = []
 
-    /// nil: the driver does not say.
+    /// Finds the nodes with enough storage capacity for a claim; nil if it requests none, or the driver reports no
+    /// capacity.
     init?(_ claim: SchedulingClaim, _ storageClass: SchedulingStorageClass, _ book: VolumeBook) {
         guard !claim.storage.isZero, book.drivers[storageClass.provisioner] == true else { return nil }
         for room in book.rooms.values where room.className == claim.className {

@@ -109,7 +109,7 @@ struct Scores {
         return sums.map { (min(max($0, low), high) - low) * 100 / (high - low) }
     }
 
-    /// To 0...100 by the greatest.
+    /// Scales the scores to 0...100, relative to the greatest.
     static func normalized(_ scores: [Int64], reversed: Bool = false) -> [Int64] {
         let greatest = scores.max() ?? 0
         guard greatest > 0 else { return scores.map { _ in reversed ? 100 : 0 } }

@@ -7,7 +7,7 @@ import API
 package struct PodTerm: Sendable, Hashable {
     package var selector: MatchSelector
     package var namespaces: Set<String>
-    /// nil: only `namespaces` count.
+    /// Selects namespaces in addition to `namespaces`; nil selects none.
     package var namespaceSelector: MatchSelector?
     package var topologyKey: String
 
@@ -60,7 +60,7 @@ package struct Spread: Sendable {
 /// Everything that narrows or weighs the choice of a node.
 package struct Constraints: Sendable {
     package var nodeSelector: [String: String]
-    /// One of these must match; nil: any node will do.
+    /// The required node affinity, of which one term must match; nil allows any node.
     package var nodeTerms: [NodeTerm]?
     package var preferredNodes: [Weighted<NodeTerm>]
     package var affinity: [PodTerm]
@@ -69,7 +69,7 @@ package struct Constraints: Sendable {
     package var preferredAntiAffinity: [Weighted<PodTerm>]
     package var spread: [Spread]
 
-    /// nil when the pod has none.
+    /// Reads a pod's node selector, affinities and spread constraints; nil if it has none.
     init?(_ spec: JSON, namespace: String, labels: [String: String]) {
         let wishes = spec["affinity"] ?? .null
         nodeSelector = spec["nodeSelector"]?.stringMap ?? [:]

@@ -43,10 +43,10 @@ struct NodeRoom: Sendable {
     private(set) var usedMemory: Int64 = 0
     private(set) var usedStorage: Int64 = 0
     private(set) var usedPods: Int64 = 0
-    /// For scores a pod that asks for nothing counts as a small one.
+    /// The requested CPU as scoring counts it: a pod without a request counts as a small one.
     private(set) var scoredCPU: Int64 = 0
     private(set) var scoredMemory: Int64 = 0
-    /// -1: none.
+    /// The number of the node's zone; -1 if it has none.
     private(set) var zone = -1
     /// No taint, cordon or nominated pod restricts the node: only its free resources decide.
     private(set) var isOpen = false

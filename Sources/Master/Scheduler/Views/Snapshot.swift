@@ -4,24 +4,25 @@
 
 /// All nodes, and the node of each pod.
 package struct Snapshot: Sendable {
-    /// By slot. A slot never moves; one that is free, or whose node is not known (yet), is not in `order`.
+    /// The nodes by slot. A node never changes its slot. Slots that are free, or whose node is not known yet, are not
+    /// in `order`.
     package private(set) var slots: [NodeState] = []
-    /// The same slots as plain numbers.
+    /// The resources of each slot, as plain numbers.
     private(set) var rooms: [NodeRoom] = []
     /// Slots of the known nodes by name, so that equal clusters give equal decisions.
     private(set) var order: [Int] = []
     package var namespaceLabels: [String: [String: String]] = [:]
     package var book = VolumeBook()
     package var devices = DeviceBook()
-    /// By the node's name.
+    /// The slot of each node, by name.
     private var index: [String: Int] = [:]
     private var free: [Int] = []
-    /// By key of the pod: the slot.
+    /// The slot of each pod, by pod key.
     private var places: [String: Int] = [:]
     private(set) var groups = PodGroups()
-    /// By the uid of a controller and the slot: its living pods.
+    /// The number of a controller's living pods, by the controller's uid and the slot.
     private(set) var siblings: [String: [Int: Int64]] = [:]
-    /// By the name of an image and the slot: its bytes.
+    /// The size of an image in bytes, by the image's name and the slot.
     private(set) var images: [String: [Int: Int64]] = [:]
     private var priorities: [Int64: Int] = [:]
     private var zones: [String: Int] = [:]

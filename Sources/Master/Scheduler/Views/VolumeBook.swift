@@ -10,7 +10,7 @@ package struct SchedulingClaim: Sendable, Hashable {
     var isBound: Bool
     var isLost: Bool
     var isBeingDeleted: Bool
-    /// Only one pod may use it at a time.
+    /// Whether only one pod may use the claim at a time.
     var isExclusive: Bool
     /// The node that was chosen for it before.
     var selectedNode: String
@@ -48,9 +48,9 @@ package struct SchedulingVolume: Sendable, Hashable {
     var modes: Set<String>
     var volumeMode: String
     var labels: [String: String]
-    /// nil: every node reaches it.
+    /// The volume's node affinity; nil if every node can reach it.
     var places: [NodeTerm]?
-    /// Of a CSI driver's volume.
+    /// The attachment that the volume needs, if it belongs to a CSI driver.
     var attachment: AttachedShare?
 
     package init(_ tree: JSON) {
@@ -111,13 +111,13 @@ package struct SchedulingStorageClass: Sendable, Hashable {
 /// One of the volumes that a driver can attach to a node.
 struct AttachedShare: Sendable, Hashable {
     var driver: String
-    /// The driver's name of the volume, or the claim as long as it has none.
+    /// The driver's name for the volume, or the claim's while it has no volume.
     var volume: String
 }
 
 /// The numbers of volumes that drivers can attach to a node; from its CSINode.
 package struct AttachLimits: Sendable, Hashable {
-    /// By driver; one without a limit is missing.
+    /// The attachment limit by driver. Drivers without a limit have no entry.
     var counts: [String: Int] = [:]
 
     package init(_ tree: JSON) {
@@ -132,9 +132,9 @@ package struct AttachLimits: Sendable, Hashable {
 /// CSIStorageCapacity.
 package struct VolumeRoom: Sendable, Hashable {
     var className: String
-    /// The largest volume; nil: unknown, so none.
+    /// The size of the largest volume that can be created; nil if it is unknown, which allows none.
     var largest: Quantity?
-    /// nil: no node reaches it.
+    /// The nodes that can reach this storage; nil if none can.
     var nodes: MatchSelector?
 
     package init(_ tree: JSON) {
@@ -149,7 +149,7 @@ package struct VolumeBook: Sendable {
     package var claims: [String: SchedulingClaim] = [:]
     package var volumes: [String: SchedulingVolume] = [:]
     package var classes: [String: SchedulingStorageClass] = [:]
-    /// By node.
+    /// The attachment limits by node.
     package var limits: [String: AttachLimits] = [:]
     package var rooms: [String: VolumeRoom] = [:]
     /// Drivers, and whether they say how much room they have.

@@ -87,7 +87,8 @@ struct Dialer: Sendable {
         return bootstrap.connect(host: host, port: port)
     }
 
-    /// With a relay: TLS to it, if it has any, and the tunnel first; the rest of the pipeline follows inside.
+    /// Sets up a new channel. With a relay, TLS to the relay (if any) and the tunnel come first, and the rest of the
+    /// pipeline runs inside the tunnel.
     private func prepare(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void

@@ -8,7 +8,7 @@ package final class HTTP1ClientConnection: ClientConnection {
     let channel: any Channel
     private let handler: NIOLoopBound<HTTP1ClientHandler>
 
-    /// On the channel's event loop.
+    /// Must be called on the channel's event loop.
     package init(
         channel: any Channel, owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration
     ) throws {

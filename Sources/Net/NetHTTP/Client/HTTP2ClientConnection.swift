@@ -11,7 +11,7 @@ package final class HTTP2ClientConnection: ClientConnection {
     private let multiplexer: NIOHTTP2Handler.StreamMultiplexer
     private let handler: NIOLoopBound<HTTP2ClientHandler>
 
-    /// On the channel's event loop.
+    /// Must be called on the channel's event loop.
     package init(
         channel: any Channel, owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration
     ) throws {
@@ -137,7 +137,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
         }
     }
 
-    /// To be called before a stream is opened. False when the connection accepts none.
+    /// Counts a stream that is about to be opened. Returns false if the connection accepts no more streams.
     func begins() -> Bool {
         guard !isRetired, let context, context.channel.isActive else { return false }
         streams += 1

@@ -194,7 +194,7 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
         status == 101 || (request.method == "CONNECT" && (200..<300).contains(status))
     }
 
-    /// After the head's end part, so that only bytes follow.
+    /// Switches the channel to raw bytes. Called after the response's end part, so that only raw bytes follow.
     private func takeOver(_ context: ChannelHandlerContext, _ head: HTTPResponseHead) {
         isUpgraded = true
         do {

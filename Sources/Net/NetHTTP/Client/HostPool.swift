@@ -89,7 +89,8 @@ struct HostPool {
         return waiting.map { .fail($0, .shutdown) }
     }
 
-    /// After a failed dial no other follows at once: a working connection serves the waiting calls.
+    /// Assigns waiting calls to free connections and dials new ones. After a failed dial `mayDial` is false, and a
+    /// working connection serves the waiting calls.
     private mutating func serve(mayDial: Bool = true) -> [Step] {
         var steps: [Step] = []
         waiting.removeAll { $0.isOver }

@@ -49,13 +49,13 @@ package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
 
 /// Settings of an `HTTPClient`.
 package struct HTTPClientConfiguration: Sendable {
-    /// nil: `https` URLs are refused unless the request brings its own.
+    /// The default TLS settings. If nil, `https` URLs are refused unless the request has its own.
     package var tls: ClientTLS?
     /// Called for each request that has no `Authorization` header; nil sends none.
     package var bearerToken: (@Sendable () -> String?)?
     package var userAgent = "tern"
     package var connectTimeout: TimeAmount = .seconds(5)
-    /// Time until the response head when the request names none.
+    /// The time limit for the response head, unless the request has its own.
     package var responseTimeout: TimeAmount = .seconds(60)
     /// HTTP/2 PING interval while streams are open, and how long the answer may take: a dead peer is detected in
     /// their sum.
@@ -99,7 +99,7 @@ package struct HTTPEndpoint: Sendable, Hashable {
         return (via?.host ?? host, via?.port ?? port)
     }
 
-    /// The HTTP proxy on the way, as `host:port`; nil: there is none.
+    /// The HTTP proxy in use, as `host:port`; nil if there is none.
     package var proxy: String? {
         guard let relay = via?.relay, relay.tls == nil else { return nil }
         return HTTPRoute(host: relay.host, port: relay.port).authority
@@ -180,7 +180,7 @@ package struct HTTPClientRequest: Sendable {
         self.timeout = timeout
     }
 
-    /// From an absolute URL; throws when it is none.
+    /// A request for an absolute URL. Throws if `url` is not one.
     package init(
         method: String = "GET", url: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer(),
         timeout: TimeAmount? = nil

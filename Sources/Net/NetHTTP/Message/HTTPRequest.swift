@@ -15,7 +15,7 @@ package struct HTTPRequest: Sendable {
     /// Decoded query parameters in order.
     package var query: [(name: String, value: String)]
     package var headers: HTTPHeaders
-    /// At most `HTTPServerConfiguration.requestBytesMax`.
+    /// The body, of at most `HTTPServerConfiguration.requestBytesMax` bytes.
     package var body: ByteBuffer
     /// The body while it arrives, for a service that asked for it (`HTTPService.streamsBody`); `body` is empty then.
     package var bodyStream: HTTPBodyStream?

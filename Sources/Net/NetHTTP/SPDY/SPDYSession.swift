@@ -151,7 +151,8 @@ package final class SPDYSession: Sendable {
         return stream
     }
 
-    /// On the loop, so that blocks are compressed in the order in which they go out.
+    /// Sends a stream's SYN_STREAM frame. Runs on the event loop, so that header blocks are compressed in the order in
+    /// which they are sent.
     private func announce(_ stream: SPDYStream, _ headers: [(String, String)]) {
         do throws(SPDYHeaderError) {
             write(.synStream(stream: stream.id, isLast: false, block: try coder.value.compress(headers)))

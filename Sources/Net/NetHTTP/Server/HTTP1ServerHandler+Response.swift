@@ -6,7 +6,7 @@ import NIOHTTP1
 extension HTTP1ServerHandler: ResponseSink {
     /// Chunks up to this size are copied behind their size line: one write (one TLS record) instead of three.
     private static let copyBytesMax = 16 << 10
-    /// Larger bodies go out in pieces, so that a slow reader can be told from one that reads nothing.
+    /// Larger bodies are sent in pieces of this size, to distinguish a slow reader from one that reads nothing.
     static let pieceBytes = 256 << 10
 
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter) {

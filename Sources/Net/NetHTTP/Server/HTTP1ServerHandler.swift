@@ -33,7 +33,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let http10: Bool
         let isHead: Bool
         var framing: Framing?
-        /// The client was told that this is the connection's last answer.
+        /// Whether the response announced that the connection closes after it.
         var isLast = false
     }
 
@@ -312,7 +312,7 @@ extension HTTP1ServerHandler {
         return request
     }
 
-    /// A refusal waits for its turn behind earlier answers; afterwards the connection ends.
+    /// Queues an error response behind the earlier responses. The connection closes after it.
     private func refuseInTurn(_ fault: RequestFault) {
         ready.append(.refusal(configuration.answer(to: fault)))
         serveNext()

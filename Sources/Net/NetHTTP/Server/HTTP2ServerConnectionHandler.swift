@@ -41,7 +41,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
         // The first request must come soon, as over HTTP/1.1.
         timer?.start(min(idleTimeout, connection.shared.configuration.headerTimeout))
         sweep = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.endStalled() }
-        // The server was told to stop while this connection was made.
+        // The server began to stop while this connection was being set up.
         if connection.shared.stopping.isSet {
             context.eventLoop.assumeIsolated().execute { [weak self] in self?.stop() }
         }

@@ -207,8 +207,8 @@ final class HTTP2ServerStreamHandler: ChannelDuplexHandler {
         if !requestIsComplete { dropRest(after: lingering) }
     }
 
-    /// A client that continues with a refused request is told to stop once it had time to read the refusal (RFC 9113
-    /// §8.1); without that its stream would stay open.
+    /// Resets the stream of a rejected request that the client keeps sending, once it has had time to read the response
+    /// (RFC 9113 §8.1). Otherwise the stream would stay open.
     private func dropRest(after time: TimeAmount) {
         bodyTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: time) { [weak self] in
             guard let self, let context = self.context else { return }

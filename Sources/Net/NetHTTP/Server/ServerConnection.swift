@@ -6,7 +6,7 @@ import NIOHTTP1
 import NetPKI
 import Synchronization
 
-/// Whether a server has been told to stop, for connections that are being made at that moment.
+/// Whether a server is stopping, for connections that are being set up at that moment.
 final class StopFlag: Sendable {
     private let value = Atomic(false)
     var isSet: Bool { value.load(ordering: .acquiring) }

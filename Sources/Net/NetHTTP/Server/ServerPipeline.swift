@@ -9,7 +9,7 @@ import NIOTLS
 import NetPKI
 
 enum ServerPipeline {
-    /// On the event loop of a just accepted channel.
+    /// Sets up the pipeline of a newly accepted channel. Must be called on its event loop.
     static func configure(_ channel: any Channel, shared: ServerShared) throws {
         let address = channel.remoteAddress.map(describe) ?? ""
         let pipeline = channel.pipeline.syncOperations
@@ -68,7 +68,8 @@ enum ServerPipeline {
     }
 }
 
-/// Waits for the TLS handshake, takes the verdict on the client's certificate, and installs the agreed protocol.
+/// Waits for the TLS handshake, reads the result of verifying the client's certificate, and installs the negotiated
+/// protocol.
 final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
 

@@ -26,7 +26,8 @@ extension PodExecutor {
         note(try await cgroups.wait(group) { [limits] in try $0.make(group, limits) }, context)
     }
 
-    /// Before a new sandbox. The group may be gone, or have another place since the pod was prepared.
+    /// The cgroup paths for a new sandbox. Recreates the pod's cgroup if it was removed, or its path has changed, since
+    /// the pod was prepared.
     func placesOfNewSandbox(_ context: PodContext) async throws -> PodGroups {
         let places = try await groups.current()
         if !cgroups.exists(places.path(of: context.pod)) { try await makeGroup(context, places) }

@@ -35,7 +35,7 @@ package final class ProbeCounts: Sendable {
         }
     }
 
-    /// As Prometheus text, for the pods that are still there.
+    /// The counts in Prometheus' text format. Pods that are not in `uids` are forgotten.
     package func text(uids: Set<String>) -> String {
         let registry = MetricsRegistry()
         let family = registry.counter(

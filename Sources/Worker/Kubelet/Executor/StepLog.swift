@@ -18,7 +18,7 @@ package struct StepBegin: Sendable {
 package final class StepLog: Sendable {
     package static let podsMax = 512
     package static let stepsMax = 48
-    /// Of those, the first steps, which stay.
+    /// The number of a pod's first steps that are never dropped.
     private static let firstMax = 32
     private static let textMax = 512
 

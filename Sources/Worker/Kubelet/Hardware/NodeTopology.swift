@@ -9,9 +9,9 @@ import PodStorage
 import Pods
 
 package final class NodeTopology: Sendable {
-    /// nil: containers share all CPUs.
+    /// The CPU manager; nil if containers share all CPUs.
     package let cpus: ExclusiveCPUs?
-    /// nil: containers get memory from any node.
+    /// The memory manager; nil if containers get memory from any NUMA node.
     package let memory: MemoryKeeper?
     package let devices: DevicePlugins
     private let policy: TopologyPolicy?

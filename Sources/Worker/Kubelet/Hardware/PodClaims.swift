@@ -13,7 +13,7 @@ package final class PodClaims: Sendable {
     private static let retryAfter: Nanoseconds = .seconds(2)
 
     private struct State {
-        /// By uid of the claim.
+        /// The records by claim uid.
         var records: [String: ClaimRecord] = [:]
         /// Releases in progress in the background.
         var releases: [String: Task<Void, Never>] = [:]

@@ -20,7 +20,7 @@ package final class CredentialPlugins: Sendable {
     private let directory: String
     private let programs: ProgramRunner
     private let logger: Logger
-    /// By plugin and what the answer is for.
+    /// The cached responses, by plugin and cache key.
     private let kept = Mutex<[[String]: Entry]>([:])
 
     package init(

@@ -8,11 +8,11 @@ import System
 
 /// The end of a pull that succeeded.
 struct PulledImage: Sendable {
-    /// As the runtime names it.
+    /// The image's reference as the runtime reports it.
     var reference: String
-    /// With which the registry gave it; nil: without any.
+    /// The credentials that the pull used; nil if it was anonymous.
     var login: RegistryLogin?
-    /// Without the time in which it waited for others.
+    /// The duration of the pull, without the time that it waited for other pulls.
     var took: Nanoseconds
 }
 
@@ -26,7 +26,7 @@ final class ImagePulls: Sendable {
     }
 
     private let runtime: any ContainerRuntime
-    /// nil: any number of pulls at a time.
+    /// Limits the concurrent pulls; nil for no limit.
     private let places: Places?
     private let running = Mutex<[Key: Pull]>([:])
 

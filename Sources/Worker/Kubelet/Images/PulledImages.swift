@@ -29,7 +29,8 @@ package struct PulledImages: Sendable {
 
     package func contains(_ id: String) -> Bool { Files.exists(path(id)) }
 
-    /// nil: not pulled here. A file that cannot be understood opens the image to no pod.
+    /// The record of which credentials may use an image; nil if it was not pulled here. A malformed record allows no
+    /// pod.
     package func access(_ id: String) throws(FileError) -> ImageAccess? {
         let path = path(id)
         guard Files.exists(path) else { return nil }

@@ -71,7 +71,7 @@ package final class KubeletLoop: Sendable {
     package func look() { post.yield(.look) }
     /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
-    /// Sets the node's conditions of pressure, for which new pods are refused.
+    /// Sets the node's pressure conditions, under which new pods are rejected.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
 
     /// Sets whether the machine is shutting down. While it is, new pods are rejected.
@@ -112,10 +112,10 @@ package final class KubeletLoop: Sendable {
         var isLooking = false
         var lookAgain = false
         var lookedAt: Nanoseconds = 0
-        /// As last told; nil before the first time.
+        /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
-        /// Labels or addresses may be others than told.
+        /// Whether pods' labels or addresses may have changed since they were last reported.
         var mayNetworksDiffer = true
         var burstableMilliCPU: Int64?
     }
@@ -358,7 +358,7 @@ extension AsyncStream.Continuation where Element: Sendable {
         while case .dropped = yield(element) { await pause() }
     }
 
-    /// Also in a cancelled task.
+    /// Sleeps for 10 ms, even in a cancelled task.
     fileprivate func pause() async {
         _ = await Task.detached { try await Task.sleep(for: .milliseconds(10)) }.result
     }

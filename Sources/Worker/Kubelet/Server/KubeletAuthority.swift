@@ -36,7 +36,7 @@ final class KubeletAuthority: Sendable {
         self.nodeName = nodeName
     }
 
-    /// nil: the request does not prove who calls.
+    /// The authenticated caller; nil if the request has no valid credentials.
     func caller(_ request: HTTPRequest) async throws(StatusError) -> KubeletCaller? {
         if let certificate = request.clientCertificate {
             return KubeletCaller(

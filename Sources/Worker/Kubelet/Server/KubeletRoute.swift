@@ -23,7 +23,7 @@ package enum KubeletRoute: Sendable, Equatable {
     case portForward(namespace: String, pod: String)
     case connect(target: String)
 
-    /// nil: there is nothing under this path.
+    /// The route of a request; nil for an unknown path.
     package init?(_ request: HTTPRequest) {
         if request.method == "CONNECT" {
             self = .connect(target: request.target)

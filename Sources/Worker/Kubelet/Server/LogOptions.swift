@@ -12,9 +12,9 @@ package struct LogOptions: Sendable, Equatable {
     package var timestamps = false
     package var tailLines: Int?
     package var limitBytes: Int?
-    /// RFC 3339 with nanoseconds: lines before it are left out (texts compare, since the runtime writes UTC).
+    /// Lines before this time are left out.
     package var since: Nanoseconds?
-    /// nil: both.
+    /// The stream to show; nil for both stdout and stderr.
     package var stream: String?
 
     package init() {}

@@ -17,7 +17,7 @@ package struct LogStreamer: Sendable {
     private let options: LogOptions
     private let isRunning: @Sendable () async -> Bool
 
-    /// `container`: its id, by which Docker names the file.
+    /// `container` is the container's ID, which Docker uses in the name of the log file.
     package init(
         path: String, of container: String = "", options: LogOptions,
         isRunning: @escaping @Sendable () async -> Bool

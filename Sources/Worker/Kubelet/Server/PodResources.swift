@@ -13,7 +13,7 @@ import System
 
 package struct PodResources: GRPCService {
     private static let service = "/v1.PodResourcesLister/"
-    /// Of exporters from before 2020. Its answer has the same fields with the same numbers.
+    /// The method that exporters from before 2020 call. Its response has the same fields with the same numbers.
     private static let formerList = "/v1alpha1.PodResourcesLister/List"
     private let executor: PodExecutor
     private let loop: KubeletLoop

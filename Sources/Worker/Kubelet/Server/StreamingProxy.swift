@@ -161,14 +161,14 @@ enum RemoteCommandProtocol: String, Sendable, CaseIterable {
     case v4Text = "v4.base64.channel.k8s.io"
     case v1 = "channel.k8s.io"
     case v1Text = "base64.channel.k8s.io"
-    /// The client names none.
+    /// The client offered no subprotocol.
     case unnamed = ""
 
     /// Bytes go as base64 in text messages.
     var isText: Bool { self == .v4Text || self == .v1Text }
     /// The outcome of a command is a Status; older protocols carry its message alone.
     var hasStatus: Bool { self == .v5 || self == .v4 || self == .v4Text }
-    /// As the answer names it.
+    /// The subprotocol's name in the response; nil if the client offered none.
     var name: String? { rawValue.isEmpty ? nil : rawValue }
 
     static func choose(_ offered: [String]) -> Self? {

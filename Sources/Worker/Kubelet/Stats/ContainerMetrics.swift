@@ -162,7 +162,7 @@ package enum ContainerMetrics {
             limited.map { .init($0.0, $0.1.memoryLimitBytes) })
     }
 
-    /// Only groups with a quota are ever throttled.
+    /// Adds the CPU throttling metrics. Only cgroups with a quota have them.
     private static func addThrottling(_ rows: [Row], _ at: Nanoseconds, _ text: inout MetricsText) {
         let limited = rows.filter { $0.usage.periods > 0 || ($0.limits?.cpuQuota ?? 0) > 0 }
         func samples(_ value: (GroupUsage) -> Int64) -> [MetricsText.Sample] {

@@ -24,7 +24,7 @@ struct MetricsText {
         /// `{a="b"}`, or nothing.
         var labels: String
         var value: String
-        /// By the wall clock; nil: the moment of reading.
+        /// The wall-clock time of the sample; nil for the time of the scrape.
         var at: Nanoseconds?
 
         init(_ labels: String, _ value: Int64, at: Nanoseconds? = nil) {

@@ -106,7 +106,7 @@ package struct FileSystemUsage: Sendable, Equatable {
 }
 
 package struct NodeStats: Sendable {
-    /// By the wall clock.
+    /// The wall-clock time of the measurement.
     package var at: Nanoseconds = 0
     package var facts = MachineFacts()
     package var cpuNanoseconds: Int64 = 0

@@ -22,7 +22,7 @@ package final class StatsCollector: Sendable {
     }
     private struct State {
         var last: (stats: NodeStats, at: Nanoseconds)?
-        /// By group path: the figure that rates are counted from, and the last rate.
+        /// By cgroup path: the sample from which the next rate is computed, and the last rate.
         var samples: [String: Sample] = [:]
         var rates: [String: Int64] = [:]
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
@@ -243,7 +243,7 @@ extension FileSystemUsage {
 }
 
 extension GroupUsage {
-    /// As far as the runtime says, for containers whose group stands elsewhere.
+    /// The usage that the runtime reports, for containers whose cgroup is not in the expected place.
     init(_ stats: ContainerStats?) {
         self.init()
         cpuNanoseconds = stats?.cpuNanoseconds ?? 0

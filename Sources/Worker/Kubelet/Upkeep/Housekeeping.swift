@@ -66,7 +66,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Removes every image that may go, whatever room there is; false when there was none.
+    /// Removes all unused images, regardless of free space. Returns whether it removed any.
     func removeUnusedImages() async -> Bool {
         do throws(RuntimeError) { return try await removeImages { true } } catch {
             logger.warning("images are not collected", metadata: ["error": "\(error)"])
@@ -74,7 +74,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Removes unused images for as long as more room is needed; false when there was none.
+    /// Removes unused images for as long as more space is needed. Returns whether it removed any.
     private func removeImages(while needsRoom: () -> Bool) async throws(RuntimeError) -> Bool {
         var isAnyGone = false
         try await executor.images.collect { remove throws(RuntimeError) in

@@ -4,7 +4,7 @@
 import API
 
 package struct Beacon: Hashable, Sendable {
-    /// For local use (IEEE 802, table of EtherTypes).
+    /// An EtherType that IEEE 802 reserves for local use.
     package static let etherType: UInt16 = 0x88b5
     /// More addresses are spread over several beacons, each for a range of its own.
     package static let entriesMax = 200
@@ -23,7 +23,7 @@ package struct Beacon: Hashable, Sendable {
         package init(_ address: IPAddress, isHeld: Bool) { (self.address, self.isHeld) = (address, isHeld) }
     }
 
-    /// false: other workers should take over where they can, since the worker's node takes no new pods.
+    /// False if other workers should take over where they can, because this worker's node accepts no new pods.
     package var isPreferred: Bool
     /// The beacon says everything about the addresses in this range; those that it does not name are not served.
     package var range: ClosedRange<IPAddress>

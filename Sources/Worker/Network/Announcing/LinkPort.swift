@@ -91,8 +91,9 @@ package final class LinkPort {
 
 /// The devices on which addresses are announced.
 package enum NetworkDevices {
-    /// For each address the device whose network it belongs to, else the device with the node's own address: a router
-    /// there may lead the address to the network. Addresses that the node itself has are left out: the kernel answers.
+    /// Groups addresses by the device that announces them: the one on the address's network, or else the one with the
+    /// node's own address, where a router may route it. Addresses that the node itself has are left out, because the
+    /// kernel answers for them.
     package static func carrying(
         _ addresses: Set<IPAddress>, nodeAddress: IPAddress
     ) throws(NetlinkError) -> [NetworkDevice: Set<IPAddress>] {

@@ -16,7 +16,7 @@ extension IPFamily {
 }
 
 extension IPAddress {
-    /// With brackets around an IPv6 address, as ports are written behind it.
+    /// The address as it is written before a port: in brackets if it is IPv6.
     package var host: String { description.bracketed }
 
     /// Addresses that mean something else on each machine or link: unspecified ones, loopback, link-local, multicast,
@@ -39,7 +39,7 @@ extension CIDR {
         }
     }
 
-    /// As short as nftables' scripts write it: one address stands without its length.
+    /// The range in the notation of nftables: a single address has no prefix length.
     package var text: String { isOneAddress ? address.description : description }
 
     /// Four bytes that no other node's range has: the end of the prefix, since the ranges of nodes differ in 16 bits at

@@ -12,7 +12,8 @@ enum InternetChecksum {
         return ~UInt16(sum)
     }
 
-    /// With the pseudo header of both families (RFC 9293 §3.1, RFC 8200 §8.1), whose sums are alike.
+    /// The checksum of a payload with its pseudo header. The IPv4 and IPv6 forms (RFC 9293 §3.1, RFC 8200 §8.1) sum
+    /// alike.
     static func of(
         _ body: [UInt8], from source: IPAddress, to destination: IPAddress, protocol number: UInt8
     ) -> UInt16 {

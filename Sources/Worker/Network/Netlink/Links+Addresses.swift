@@ -11,7 +11,7 @@ extension Links {
         var device: UInt32
         /// Known beyond the node itself.
         var isWide: Bool
-        /// Other machines may be told of it: it lasts, and no other machine has it.
+        /// Whether the address may be given to other machines: it is permanent and unique.
         var isLasting: Bool
     }
 

@@ -3,7 +3,7 @@
 import API
 
 package struct ProbePacket: Hashable, Sendable {
-    /// Of one family.
+    /// The source address, of the same family as the destination.
     package var source: IPAddress
     package var destination: IPAddress
     package var port: UInt16
@@ -42,7 +42,7 @@ package struct ProbePacket: Hashable, Sendable {
             isTCP
             ? (ports + [0, 0, 0, 1, 0, 0, 0, 0, 0x50, 2, 4, 0], [0, 0]) : (ports + [0, 8], [])
         let sum = InternetChecksum.of(start + [0, 0] + end, from: source, to: destination, protocol: number)
-        // In UDP, 0 means that there is none.
+        // In UDP, 0 means that there is no checksum.
         return start + Self.bytes(sum == 0 && !isTCP ? .max : sum) + end
     }
 

@@ -57,7 +57,8 @@ package final class RuleTrace {
     private static let waitMilliseconds: Int32 = 200
     /// Traces of others may never end.
     private static let followMax: Duration = .seconds(3)
-    /// For some thousand steps. The kernel takes it only while steps wait.
+    /// The size of the receive buffer, enough for a few thousand steps. The kernel uses the memory only while steps are
+    /// queued.
     private static let roomBytes: Int32 = 8 << 20
     private let descriptor: Int32
 

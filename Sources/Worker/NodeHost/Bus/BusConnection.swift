@@ -14,7 +14,7 @@ final class BusConnection {
     private var received: [UInt8] = []
     private var serial: UInt32 = 0
     private var signals: [BusMessage] = []
-    /// The file descriptor that came last and was not taken yet; -1: none.
+    /// The last file descriptor that was received and not taken yet; -1 if there is none.
     private var file: Int32 = -1
 
     /// Connects to the socket at `path` and says who calls: this process's user. `isBus`: others are reached through

@@ -70,7 +70,7 @@ package struct BusMessage: Sendable, Equatable {
         return fixedBytes + (fields + 7) / 8 * 8 + body
     }
 
-    /// From all bytes of one message. Fields that are not known are left out.
+    /// Decodes one complete message. Unknown header fields are skipped.
     package init(_ bytes: [UInt8]) throws(BusError) {
         guard let size = try Self.size(of: bytes), size == bytes.count, let kind = Kind(rawValue: bytes[1]) else {
             throw BusError("a message is not whole")

@@ -23,7 +23,7 @@ package indirect enum BusType: Sendable, Equatable {
         (UInt8(ascii: "g"), .signature), (UInt8(ascii: "h"), .file), (UInt8(ascii: "v"), .variant)
     ]
 
-    /// As a signature has it: `a(sv)`.
+    /// The type in the notation of a D-Bus signature: `a(sv)`.
     package var text: String {
         switch self {
         case .array(let element): return "a" + element.text

@@ -51,8 +51,8 @@ package struct EvictionThresholds: Sendable, Equatable {
 
     package init() {}
 
-    /// From `memory.available<100Mi,nodefs.available<10%`: what is not named has no threshold, as in Kubernetes. nil
-    /// for anything else.
+    /// Parses a list such as `memory.available<100Mi,nodefs.available<10%`; nil if it is malformed. A signal that is
+    /// not listed has no threshold, as in Kubernetes.
     package init?(_ text: String) {
         amounts = [:]
         for part in text.split(separator: ",") {

@@ -79,19 +79,19 @@ package struct KubeletConfiguration: Sendable {
     package var credentialPlugins: [CredentialPluginSettings] = []
     package var credentialPluginDirectory = ""
     package var programs = ProgramRunner.none
-    /// A folder with manifests of static pods, or one manifest; nil: none.
+    /// A directory with manifests of static pods, or a single manifest, if any.
     package var staticPodDirectory: String?
     /// The logs of this process, whose parts are shown as pods.
     package var ownLogs: ComponentLogs?
-    /// Answers with manifests of static pods; nil: none.
+    /// A URL that serves manifests of static pods, if any.
     package var staticPodURL: String?
     package var listenHost = "0.0.0.0"
     package var port = 10250
-    /// Of 127.0.0.1, for programs of this machine that ask for the kubelet's health; nil: none.
+    /// The port on 127.0.0.1 that serves the kubelet's health to local programs; nil disables it.
     package var healthPort: Int?
-    /// nil: no server.
+    /// The TLS settings of the kubelet's server; nil disables the server.
     package var serverTLS: ServerTLS?
-    /// Gets a span of every step of a pod's start; nil: none.
+    /// Receives a span for every step of a pod's start; nil disables tracing.
     package var tracer: Tracer?
     var streamingIdleSeconds: Int64 = 4 * 3600
 
@@ -108,7 +108,7 @@ extension KubeletConfiguration {
         Set([staticPodDirectory.map { _ in .file }, staticPodURL.map { _ in .http }].compactMap(\.self))
     }
 
-    /// nil: the kubelet makes no groups.
+    /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups.
     package var driverFinding: DriverFinding? {
         makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
     }

@@ -5,7 +5,7 @@ import Pods
 
 package struct NodeLimits: Sendable, Equatable {
     package var podsMax = 110
-    /// For the machine's own programs, and for the worker and its runtime.
+    /// The resources reserved for the machine's own programs. `kubeReserved` is for the worker and its runtime.
     package var systemReserved = ReservedAmounts()
     package var kubeReserved = ReservedAmounts()
     /// Thousandths of the CPUs that were named one by one, in place of those amounts; nil: none were.

@@ -5,7 +5,7 @@ import System
 struct CgroupV1: CgroupLayout {
     let mount: String
 
-    /// With systemd there is a hierarchy of version 2 beside them, `unified`, in which runc makes groups, too.
+    /// The cgroup v1 hierarchies. `unified` is the v2 hierarchy that systemd adds, in which runc also creates cgroups.
     private static let controllers = [
         "cpu", "cpuacct", "cpuset", "memory", "pids", "devices", "freezer", "blkio", "systemd", "hugetlb", "unified"
     ]
@@ -14,7 +14,7 @@ struct CgroupV1: CgroupLayout {
 
     func processes(_ group: String) -> String { "\(mount)/cpuacct\(group)" }
 
-    /// A new group of cpuset has no CPUs until it is told which.
+    /// The writes that a new cpuset cgroup needs: it has no CPUs or memory nodes until they are copied from its parent.
     func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
         guard directory.hasPrefix("\(mount)/cpuset/") else { return [] }
         var values: [(String, String)] = []

@@ -164,7 +164,7 @@ package struct Cgroups: Sendable {
     /// The limit of a group's memory in bytes; nil without one.
     package func memoryLimit(_ group: String) -> Int64? { GroupFile.number(layout.memoryLimitFile(group)) }
 
-    /// The group of one of the pod's containers, to which each runtime gives a name of its own.
+    /// The cgroup of one of the pod's containers. Each runtime names it differently.
     package func group(of container: String, in pod: String) -> String {
         let names =
             Self.unit(pod) == nil
@@ -173,7 +173,7 @@ package struct Cgroups: Sendable {
         return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
     }
 
-    /// A process of the group, or of one right below it, where crun puts them; nil when there is none.
+    /// A process of the cgroup or of a direct child, where crun puts processes; nil if there is none.
     package func firstProcess(_ group: String) -> Int? {
         do throws(FileError) {
             let path = layout.processes(group)

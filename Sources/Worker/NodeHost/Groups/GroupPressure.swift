@@ -8,12 +8,12 @@ package struct GroupPressure: Sendable, Equatable {
         package var microseconds: Int64 = 0
     }
 
-    /// At least one process waited.
+    /// The time in which at least one process was stalled.
     package private(set) var some = Stall()
     /// All of them waited.
     package private(set) var full = Stall()
 
-    /// From lines `some avg10=0.00 avg60=0.12 avg300=0.00 total=4711`; nil for anything else.
+    /// Parses lines such as `some avg10=0.00 avg60=0.12 avg300=0.00 total=4711`; nil if they are malformed.
     package init?(_ text: String) {
         var isKnown = false
         for line in text.split(separator: "\n") {

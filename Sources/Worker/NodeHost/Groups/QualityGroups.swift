@@ -13,7 +13,7 @@ package final class QualityGroups: Sendable {
     }
     private let cgroups: Cgroups
     private let milliCPU: Int64
-    /// Of all pods together: what the operator reserves is left to the machine's other programs.
+    /// The memory limit of all pods together. It leaves the reserved memory to the machine's other programs.
     private let memoryBytesMax: Int64
     private let processesMax: Int64
     /// The state in place; it is written under the lock, so that the last one stays.

@@ -8,7 +8,7 @@ import System
 package final class RuntimeGroups: Sendable {
     private let runtime: any ContainerRuntime
     private let root: String
-    /// nil: the kubelet makes no groups, and the runtime is not asked.
+    /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups and so does not ask the runtime.
     private let finding: Mutex<DriverFinding?>
 
     package init(root: String = "/", _ finding: DriverFinding?, runtime: any ContainerRuntime) {

@@ -9,7 +9,7 @@ package struct UnitProperty: Sendable, Equatable {
     package var value: BusValue
     package init(_ name: String, _ value: BusValue) { (self.name, self.value) = (name, value) }
 
-    /// As systemd's calls take it.
+    /// The property as an argument of systemd's D-Bus calls.
     var argument: BusValue { .structure([.string(name), .variant(value)]) }
 }
 

@@ -7,7 +7,7 @@ import System
 
 enum LogArchive {
     static let ending = ".gz"
-    /// Of a file that is being written.
+    /// The suffix of a file that is still being written.
     static let unfinished = ".tmp"
     /// A log of any size takes this much memory. Each piece is whole in gzip's format, which may follow each other.
     private static let pieceBytes = 1 << 20

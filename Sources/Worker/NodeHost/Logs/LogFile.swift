@@ -15,7 +15,8 @@ package enum LogFile {
             String(own.dropFirst(all.count)), links: .refused)
     }
 
-    /// Only a regular file is opened. Docker's logs are links to its own files, which have the container's id.
+    /// Opens a container's log, which must be a regular file. The only link that is followed is Docker's, to its own
+    /// file named after the container's ID.
     package static func open(_ path: String, of container: String) throws(FileError) -> OpenFile {
         let (folder, name) = (try folder(of: path), Files.lastComponent(path))
         guard let target = folder.readLink(name) else { return try folder.open(name, links: .refused).reading() }

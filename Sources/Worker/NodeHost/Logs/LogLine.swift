@@ -8,7 +8,7 @@ package struct LogLine: Sendable, Equatable {
     package var time: String
     package var stream: String
     package var isPartial: Bool
-    /// With its newline unless it is a part.
+    /// The line's content, with its newline unless the line is partial.
     package var bytes: [UInt8]
 
     /// nil for bytes that are no such line.

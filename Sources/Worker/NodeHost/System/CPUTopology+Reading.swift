@@ -3,7 +3,7 @@
 import Pods
 
 extension CPUTopology {
-    /// Of this machine.
+    /// Reads this machine's topology from sysfs.
     package static func read(_ system: String = "/sys/devices/system") -> CPUTopology {
         func number(_ path: String) -> Int? { Int(MachineFacts.line(path)) }
         let online = CPUSet(MachineFacts.line("\(system)/cpu/online"))?.numbers ?? []

@@ -7,10 +7,10 @@ import System
 
 package struct MachineFacts: Sendable, Equatable {
     package var milliCPU: Int64 = 1000
-    /// Of them, those that pods cannot request.
+    /// The CPU that is reserved, so that pods cannot request it.
     package var reservedMilliCPU: Int64 = 0
     package var memoryBytes: Int64 = 0
-    /// Of them, those that pods cannot request: upstream's hard eviction threshold, or more.
+    /// The memory that pods cannot request: upstream's hard eviction threshold, or more.
     package var reservedMemoryBytes: Int64 = 100 << 20
     /// Bytes that are set aside in huge pages, by resource, and those of them that pods cannot request.
     package var hugePages: [String: Int64] = [:]
@@ -19,7 +19,7 @@ package struct MachineFacts: Sendable, Equatable {
     /// Process ids that the kernel gives.
     package var processesMax: Int64 = 32768
     package var diskBytes: Int64 = 0
-    /// Of them, those that pods cannot request.
+    /// The storage that pods cannot request.
     package var reservedStorageBytes: Int64 = 0
     /// Amounts that an operator keeps from all pods together.
     package var reserved = ReservedAmounts()

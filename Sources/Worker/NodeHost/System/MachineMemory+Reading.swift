@@ -5,7 +5,7 @@ import Pods
 import System
 
 extension MachineMemory {
-    /// Of this machine.
+    /// Reads the memory of this machine's NUMA nodes from sysfs.
     package static func read(_ system: String = "/sys/devices/system") -> MachineMemory {
         var nodes: [Int: [String: Int64]] = [:]
         for node in CPUSet(MachineFacts.line("\(system)/node/online"))?.numbers ?? [] {
@@ -20,7 +20,7 @@ extension MachineMemory {
         return MachineMemory(nodes)
     }
 
-    /// From a line `Node 0 MemTotal:  16384 kB`.
+    /// A NUMA node's memory in bytes, from a line such as `Node 0 MemTotal:  16384 kB`.
     private static func memory(of folder: String) -> Int64? {
         do throws(FileError) {
             let lines = try Files.text(folder + "/meminfo", limit: 65536).split(separator: "\n")

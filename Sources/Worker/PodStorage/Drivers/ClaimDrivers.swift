@@ -11,14 +11,14 @@ import Synchronization
 import System
 
 package final class ClaimDrivers: Sendable {
-    /// As long as upstream waits.
+    /// The timeout of a call to a driver, as in upstream.
     private static let timeout = TimeAmount.seconds(45)
     private static let goneAfter: Nanoseconds = .seconds(30)
 
     private struct Driver {
         var channel: GRPCChannel
         var package: String
-        /// On which it registered.
+        /// The socket on which the driver registered.
         var socket: String
     }
     private struct State {

@@ -75,7 +75,7 @@ struct ReleaseAnswers: ProtobufMessage {
     }
 }
 
-/// One entry of a map from texts to messages.
+/// One entry of a protobuf map from strings to messages.
 private struct ClaimEntry<Value: ProtobufMessage>: ProtobufMessage {
     var key = ""
     var value = Value()

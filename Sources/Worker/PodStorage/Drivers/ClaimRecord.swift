@@ -16,12 +16,12 @@ package struct ClaimRecord: Sendable, Equatable {
     package var drivers: [String]
     /// The devices that the scheduler chose, as `driver/pool/device`; empty in notes of earlier kubelets.
     var places: Set<String> = []
-    /// By driver; a driver that is missing has not prepared the claim yet.
+    /// The prepared devices by driver. A driver without an entry has not prepared the claim yet.
     package var devices: [String: [PreparedDevice]] = [:]
 
     package var isPrepared: Bool { drivers.allSatisfy { devices[$0] != nil } }
 
-    /// From a ResourceClaim with its devices.
+    /// Reads an allocated ResourceClaim.
     package init(_ claim: JSON) {
         (uid, namespace, name) = (claim.uid, claim.namespace, claim.name)
         let results = claim["status", "allocation", "devices", "results"]?.elements ?? []

@@ -7,7 +7,7 @@ import NetGRPC
 import Protobuf
 
 struct DriverClient: Sendable {
-    /// As long as upstream waits.
+    /// The timeout of a call to a driver, as in upstream.
     private static let timeout = TimeAmount.seconds(120)
 
     let name: String

@@ -14,7 +14,7 @@ enum RegistrationAPI {
 struct PluginInfo: ProtobufMessage {
     var type = ""
     var name = ""
-    /// Of the plugin's own service; "": the socket on which it registers.
+    /// The socket of the plugin's own service; empty if that is the registration socket.
     var endpoint = ""
     var versions: [String] = []
 
@@ -32,7 +32,7 @@ struct PluginInfo: ProtobufMessage {
 /// A driver's answer about the node that it runs on.
 struct DriverNodeInfo: ProtobufMessage {
     var id = ""
-    /// 0: no limit.
+    /// The maximum number of the driver's volumes on this node; 0 for no limit.
     var volumesMax: Int64 = 0
     var topology: [String: String] = [:]
 

@@ -14,7 +14,7 @@ struct DriverRecord: Sendable, Equatable {
     var handle: String
     var node: String
     var isEphemeral: Bool
-    /// "": the driver needs no attachment.
+    /// The name of the VolumeAttachment; empty if the driver needs none.
     var attachment = ""
     /// The driver has published the volume and its files have their owner.
     var isPublished = false
@@ -52,7 +52,8 @@ struct DriverRecord: Sendable, Equatable {
             JSON(members).serialized(), to: directory + "/" + Self.fileName, mode: 0o600, isDurable: true)
     }
 
-    /// nil: there is none. A note that cannot be read is an error, because its volume may be mounted.
+    /// Reads the record in a directory; nil if there is none. An unreadable record is an error, because its volume may
+    /// be mounted.
     static func read(_ directory: String) throws -> DriverRecord? {
         let path = directory + "/" + fileName
         guard Files.exists(path) else { return nil }
@@ -83,8 +84,8 @@ struct DriverFolders: Sendable {
 
     func subPaths(of uid: String) -> String { "\(root)/pods/\(uid)/volume-subpaths" }
 
-    /// Directories and notes of a pod's volumes. Where a note cannot be read, the one that `node` made when it staged
-    /// the volume says the same; nil: there is none either.
+    /// The directories and records of a pod's volumes. An unreadable record is replaced by the one that `node` wrote
+    /// when it staged the volume, or by nil if that is missing too.
     func published(
         to uid: String, on node: String, unreadable: (any Error) -> Void
     ) -> [(directory: String, record: DriverRecord?)] {

@@ -24,14 +24,14 @@ package final class DriverRegistry: Sendable {
 
     private struct Plugin {
         var pin: SocketPin
-        /// nil: it is being asked, or has registered.
+        /// The time of the next attempt to register the plugin; nil during an attempt and after a successful one.
         var dueAt: Nanoseconds?
         var failures: Int64 = 0
     }
     private struct Driver {
         var client: DriverClient
         var identity: DriverIdentity
-        /// On which it registered.
+        /// The socket on which the driver registered.
         var socket: String
     }
     private struct State {
@@ -305,13 +305,13 @@ extension DriverRegistry {
     }
 }
 
-/// An open descriptor of a socket's file. While it is open no other file gets the same number, so that a socket which
-/// was recreated can be told from the old one.
+/// An open descriptor of a socket's file. While it is open, no other file gets the same inode number, so a recreated
+/// socket can be distinguished from the old one.
 private final class SocketPin: Sendable {
     private let file: OpenFile
     let inode: UInt64
 
-    /// nil: the path is no socket.
+    /// Pins the socket at `path`; nil if there is no socket.
     init?(_ path: String) {
         let opened = Glibc.open(path, OpenFile.pathOnly | O_CLOEXEC | O_NOFOLLOW)
         guard opened >= 0 else { return nil }

@@ -3,7 +3,7 @@ import API
 import Pods
 
 package struct DriverVolume: Sendable, Equatable {
-    /// Of the PersistentVolume, or of an inline volume in its pod.
+    /// The name of the PersistentVolume, or of an inline volume in its pod.
     package var name: String
     package var driver: String
     /// The driver's own name of the volume.
@@ -19,7 +19,7 @@ package struct DriverVolume: Sendable, Equatable {
     var publishSecret: ObjectName?
     var expandSecret: ObjectName?
 
-    /// Of a PersistentVolume; nil when it has no CSI driver.
+    /// Reads a PersistentVolume; nil if it has no CSI driver.
     package init?(persistent volume: JSON, isReadOnly: Bool) {
         guard let source = volume["spec", "csi"] else { return nil }
         name = volume.name
@@ -55,7 +55,7 @@ package struct DriverVolume: Sendable, Equatable {
         publishSecret = source["nodePublishSecretRef", "name"]?.string.map { ObjectName(.secret, pod.namespace, $0) }
     }
 
-    /// In the status of the Node.
+    /// The volume's name in the status of the Node.
     var key: String { AttachedVolume.name(driver: driver, handle: handle) }
 }
 
@@ -70,7 +70,7 @@ struct DriverPolicy: Sendable {
     var tokens: [(audience: String, seconds: Int64)] = []
     var putsTokensInSecrets = false
 
-    /// nil: the driver has no such object.
+    /// Reads a CSIDriver object. Without one, the defaults apply.
     init(_ driver: JSON?) {
         guard let spec = driver?["spec"] else { return }
         attaches = spec["attachRequired"]?.bool ?? true

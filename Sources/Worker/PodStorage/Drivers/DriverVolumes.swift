@@ -21,7 +21,7 @@ package final class DriverVolumes: Sendable {
     }
     private struct State {
         var ledger = DriverLedger()
-        /// By pod and volume.
+        /// The mounted volumes, by pod and volume.
         var mounted: [String: [String: Mounted]] = [:]
         /// Volumes that this kubelet has staged itself.
         var staged: Set<String> = []

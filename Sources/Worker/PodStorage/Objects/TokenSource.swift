@@ -31,7 +31,7 @@ package final class TokenSource: Sendable {
         try await valid(for: pod, audience, seconds).bytes
     }
 
-    /// The same with the time of its end, in the form of a TokenRequest's status.
+    /// A token with its expiry time, in the form of a TokenRequest's status.
     package func status(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> JSON {
         let token = try await valid(for: pod, audience, seconds)
         let end = Clock.now() &+ (token.expiresAt &- Clock.steady())

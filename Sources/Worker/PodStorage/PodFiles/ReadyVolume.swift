@@ -2,7 +2,7 @@
 
 /// A volume that can be mounted into containers.
 package struct ReadyVolume: Sendable, Equatable {
-    /// On this machine.
+    /// The volume's path on this machine.
     package var path: String
     /// Read-only whatever its mounts say, because its files come from the API.
     package var isReadOnly = false

@@ -9,7 +9,7 @@ import System
 package struct ClaimedVolumes {
     private let rootDirectory: String
     private let client: any ObjectClient
-    /// nil: no volumes of CSI drivers.
+    /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
     private let programs: ProgramRunner
     /// Mounts a directory of an NFS server with these options.

@@ -18,7 +18,7 @@ struct LocalDevice: Sendable {
     /// One pod after the other prepares a device.
     private static let turns = Turns()
 
-    /// Without symbolic links.
+    /// The device's path, with symbolic links resolved.
     private let device: String
     private let type: String
     private let options: [String]
@@ -55,7 +55,7 @@ struct LocalDevice: Sendable {
         }
     }
 
-    /// With `-w`, mount fails instead of falling back to read-only.
+    /// Mounts the device. With `access` set to `-w`, mount fails instead of falling back to read-only.
     private func mount(_ path: String, access: String) async throws -> ProgramRunner.Outcome {
         let list = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
         return try await run(["mount", "-t", type] + list + [access, "--", device, path])

@@ -6,7 +6,8 @@ import System
 
 struct LocalVolumeUses: Sendable {
     private let podsDirectory: String
-    /// In the directory of a pod that is about to give the volume's files to its group.
+    /// The name of a marker in the directory of a pod that is about to change the group ownership of the volume's
+    /// files.
     private static let unfinished = "unfinished"
 
     init(rootDirectory: String) { podsDirectory = rootDirectory + "/pods" }

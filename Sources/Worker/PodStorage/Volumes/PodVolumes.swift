@@ -13,7 +13,7 @@ package struct PodVolumes: Sendable {
     private let client: any ObjectClient
     private let files: VolumeFiles
     private let programs: ProgramRunner
-    /// nil: no volumes of CSI drivers.
+    /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
     private let times: KubeletTimes?
 

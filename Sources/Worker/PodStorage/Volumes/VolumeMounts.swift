@@ -107,7 +107,7 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// The text of a regular file in a volume; nil when there is none. It never leads out of the volume.
+    /// The text of a regular file in a volume; nil if there is none. The path cannot escape the volume.
     package static func text(_ path: String, in volume: String) throws(FileError) -> String? {
         guard !path.hasPrefix("/"), !path.split(separator: "/").contains("..") else { return nil }
         do throws(FileError) {

@@ -8,7 +8,8 @@ import NodeHost
 struct FirewallAgent {
     /// A firewall that is reloaded may lose rules, so that it must be looked at again.
     static let lookEvery: Duration = .seconds(60)
-    /// After so many looks at unchanged rules packets are sent again: sets and programs can change too.
+    /// After this many checks that find the rules unchanged, probe packets are sent again, because sets and programs
+    /// can change too.
     private static let looksMax = 10
 
     var checks: [FirewallCheck]

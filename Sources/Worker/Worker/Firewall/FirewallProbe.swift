@@ -7,11 +7,11 @@ import Proxy
 
 /// The directions of pod traffic that a firewall can block.
 package enum PodWay: Hashable, Sendable, CaseIterable {
-    /// To the node itself, which answers for DNS and the API.
+    /// Traffic to the node itself, which serves DNS and the API.
     case toNode
     /// Beyond the node.
     case fromPods
-    /// From other machines, to a port that the node leads to a pod.
+    /// Traffic from other machines to a port that the node forwards to a pod.
     case toPods
 }
 

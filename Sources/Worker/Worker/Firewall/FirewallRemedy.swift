@@ -13,7 +13,7 @@ package struct FirewallRemedy: Hashable, Sendable {
 
     /// All chains of the machine, in any program's tables.
     package var chains: [ChainPlace]
-    /// What `iptables-legacy -S` prints; empty when there is no such table.
+    /// The output of `iptables-legacy -S`; empty if there is no such table.
     package var legacyRules: String
     var legacyProgram: String
     /// Whether the machine has the program `nft`.

@@ -42,7 +42,7 @@ package struct Renewal: Sendable {
         failures += 1
     }
 
-    /// Whether the operator is to be told of a problem again.
+    /// Whether a problem may be reported again; at most once per `tellEvery`.
     fileprivate mutating func mayTell(at now: Time) -> Bool {
         if let tellAt, now < tellAt { return false }
         tellAt = now + Self.tellEvery

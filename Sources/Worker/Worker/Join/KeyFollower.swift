@@ -40,8 +40,8 @@ package final class KeyFollower: Sendable {
         state = Mutex(State(droppedAt: now))
     }
 
-    /// `settings`: what a master told. `dropTokens` drops the tokens that another key than the named one signed, and
-    /// returns whether there were any.
+    /// Adopts the keys in `settings`, which come from a master. `dropTokens` drops the tokens that the given key did
+    /// not sign, and returns whether there were any.
     package func follow(_ settings: JSON, now: Time, dropTokens: (_ key: String) -> Bool) async {
         // Masters of the first release do not tell their CAs.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }

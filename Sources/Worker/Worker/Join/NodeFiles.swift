@@ -73,7 +73,8 @@ package struct NodeFiles: Sendable {
 
 /// When a certificate is to be replaced. No I/O.
 package enum CertificateLife {
-    /// After seven to nine tenths of its life, as upstream; `chance` (0..<1) spreads the nodes.
+    /// The time to renew a certificate: after 70 to 90% of its lifetime, as in upstream. `chance` (0..<1) spreads the
+    /// nodes.
     package static func renewAt(notBefore: Int64, notAfter: Int64, chance: Double) -> Int64 {
         let life = Double(max(0, notAfter &- notBefore))
         return notBefore &+ Int64((life * (0.7 + 0.2 * min(max(chance, 0), 1))).rounded())

@@ -17,7 +17,7 @@ package struct HostAbilities: Sendable, Equatable {
         return abilities
     }
 
-    /// From the line `CapEff:` of a process's status.
+    /// Whether the line `CapEff:` of a process's status includes `CAP_SYS_RESOURCE`.
     package static func maySetResources(_ status: String) -> Bool {
         let line = status.split(separator: "\n").first { $0.hasPrefix("CapEff:") }
         let mask = line?.split(whereSeparator: { $0 == ":" || $0 == "\t" || $0 == " " }).last.flatMap {

@@ -28,7 +28,7 @@ package struct OwnedProcess: Sendable {
             && words.dropLast().map(String.init) == command
     }
 
-    /// In ticks since the machine's start; nil for a process that has ended.
+    /// The start time of a process, in ticks since boot; nil if it has ended.
     package static func startTime(of pid: pid_t) -> String? {
         let text = text("/proc/\(pid)/stat")
         guard let end = text.lastIndex(of: ")") else { return nil }

@@ -7,8 +7,8 @@ package enum ProcessMemory {
     static let firstAfter: Duration = .seconds(5)
     static let every: Duration = .seconds(60)
 
-    /// For processes with few threads that allocate little: two heaps instead of eight a core, and what is free at
-    /// their ends goes back to the system. Call before the first thread.
+    /// Limits malloc to two arenas instead of eight per core, and lets it return free memory at their ends to the
+    /// system. For processes with few threads that allocate little. Call it before the first thread starts.
     package static func limitHeaps() { tern_limit_heaps(2) }
 
     /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.

@@ -8,9 +8,9 @@ package struct KubeletFile: Sendable {
     /// The result of one field of the file.
     package struct Setting: Sendable, Hashable {
         package var field: String
-        /// Without dashes.
+        /// The flag's name, without dashes.
         package var flag: String
-        /// nil: the flag has no value.
+        /// The flag's value; nil if it has none.
         package var value: String?
 
         package var argument: String { value.map { "--\(flag)=\($0)" } ?? "--\(flag)" }

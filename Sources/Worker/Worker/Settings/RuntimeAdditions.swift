@@ -7,7 +7,7 @@ package struct RuntimeAdditions: Sendable {
     private static let filesMax = 100
     /// The facts that the worker must know of its containerd.
     private static let own: Set<String> = ["version", "root", "state", "imports", "grpc", "ttrpc"]
-    /// The same settings in the notation of containerd 2.
+    /// The table of the CRI settings in the notation of containerd 2, and its earlier name.
     private static let renamed = (
         ["plugins", "io.containerd.cri.v1.runtime"], ["plugins", "io.containerd.grpc.v1.cri"]
     )
@@ -17,8 +17,8 @@ package struct RuntimeAdditions: Sendable {
 
     package init(folder: String) { self.folder = folder }
 
-    /// The configuration with all additions, in the order of the files' names. A file that cannot be read is left out
-    /// and told in `problems`: a mistake in it must not take the node's other pods away.
+    /// The configuration with all additions, in the order of the files' names. An unreadable file is skipped and
+    /// reported in `problems`: a mistake in it must not stop the node's other pods.
     package func merged(into text: String) -> (text: String, problems: [String]) {
         let names = Files.names(in: folder).filter { $0.hasSuffix(".toml") }.sorted()
         guard !names.isEmpty else { return (text, []) }

@@ -10,7 +10,7 @@ package struct TOMLError: Error, Sendable, Hashable, CustomStringConvertible {
 
 package struct TOMLTables: Sendable {
     private static let valuesMax = 10_000
-    /// By the names of the tables and the value's own, from the outermost on.
+    /// The values by path: the names of the enclosing tables, outermost first, and then the key.
     package private(set) var values: [[String]: String] = [:]
 
     package init(_ text: String) throws(TOMLError) {
@@ -138,7 +138,7 @@ private struct TOMLReader {
             || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
     }
 
-    /// A value as it is written, without comments: to the end of its line, of its brackets and of its texts.
+    /// Reads a value as it is written, without comments. It ends at the first line break outside brackets and strings.
     mutating func value() throws(TOMLError) -> String {
         var (value, depth): ([UInt8], Int) = ([], 0)
         while let byte = next, byte != UInt8(ascii: "\n") || depth > 0 {

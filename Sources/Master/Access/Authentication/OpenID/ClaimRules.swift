@@ -124,7 +124,7 @@ extension ClaimRules {
         }
     }
 
-    /// Empty texts, empty lists and null count as no value.
+    /// A claim expression's result as a list of strings. Empty strings and null count as no value.
     private static func list(_ value: JSON, _ title: String) throws(TokenRefusal) -> [String] {
         switch value {
         case .null: return []

@@ -53,7 +53,7 @@ package final class OpenIDTokens: Sendable {
         return state.withLock { $0.issuers.first { $0.rules.url == name } }
     }
 
-    /// nil: the token is not from an external issuer.
+    /// Verifies a token; nil if it is not from an external issuer.
     func judge(_ text: String, now: Double) -> OpenIDIssuer.Outcome? {
         if let known = state.withLock({ $0.known[text] }), known.generation == known.issuer.generation {
             known.issuer.refreshIfOld()

@@ -8,7 +8,7 @@ import Objects
 struct PolicyBinding: Sendable {
     let name: String
     let policy: String
-    /// nil: all requests that the policy itself matches.
+    /// The binding's own match criteria; nil for all requests that the policy matches.
     private let criteria: MatchCriteria?
     private let parameters: ParameterReference?
     /// `Deny`, `Warn`, `Audit`.
@@ -120,7 +120,7 @@ struct PolicyHead: Sendable {
         self.composition = composition
     }
 
-    /// nil: the policy does not apply to this request.
+    /// The kind under which the policy matches the request; nil if it does not apply.
     func match(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> MatchedKind? {
         guard let match = criteria.match(subject.shape, name: subject.name, context.schema),
             try criteria.selects(subject, context.reader)

@@ -34,7 +34,7 @@ package struct AdmissionRule: Sendable {
     private let versions: Set<String>
     private let resources: [(name: Substring, subresource: Substring)]
     private let scope: String
-    /// Empty: objects of every name.
+    /// The object names that the rule matches; empty for all names.
     private let names: Set<String>
 
     package init(_ tree: JSON) {
@@ -71,7 +71,7 @@ package struct MatchCriteria: Sendable {
     private let rules: [AdmissionRule]
     private let excluded: [AdmissionRule]
     private let matchesEquivalent: Bool
-    /// Without rules a binding matches every request, and a webhook matches none.
+    /// Whether an empty list of rules matches every request, as for a binding. For a webhook it matches none.
     private let isForAllWithoutRules: Bool
     private let namespaces: Result<LabelSelector, StatusError>
     private let objects: Result<LabelSelector, StatusError>

@@ -15,7 +15,7 @@ package struct WebhookTarget: Sendable, Hashable {
     package var name: String
     package var place: WebhookPlace
     package var timeoutSeconds: Int
-    /// The first version of AdmissionReview that both sides know: `v1` or `v1beta1`; nil: none.
+    /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
 
     package init(_ tree: JSON, identity: String) {
@@ -84,7 +84,8 @@ package final class Consultation: Sendable {
         }
     }
 
-    /// nil: the question was recorded, and the plan must stop with `pause`.
+    /// The webhook's stored response. If there is none yet, records the call and returns nil; the plan must then throw
+    /// `pause`.
     package func answer(to question: WebhookQuestion) -> WebhookAnswer? {
         state.withLock { state in
             if let known = state.answers[question] { return known }

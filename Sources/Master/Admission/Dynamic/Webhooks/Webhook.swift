@@ -34,7 +34,7 @@ struct Webhook: Sendable {
             tree["matchConditions"], AdmissionVariables.environment(hasParams: false), ignoresFailures: ignoresFailures)
     }
 
-    /// nil: the webhook is not called.
+    /// The kind under which the webhook matches the request; nil if it is not to be called.
     func match(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> MatchedKind? {
         guard let match = criteria.match(subject.shape, name: subject.name, context.schema),
             try criteria.selects(subject, context.reader)

@@ -63,7 +63,7 @@ package final class WebhookClient: Sendable {
         }
     }
 
-    /// The texts of Go's HTTP client.
+    /// Describes an error in the words of Go's HTTP client.
     private static func text(_ error: HTTPClientError, _ endpoint: HTTPEndpoint) -> String {
         switch error {
         case .timeout: "context deadline exceeded"

@@ -2,7 +2,7 @@
 // kube-apiserver's message.
 import API
 
-/// The reason why a webhook gave no verdict: it was not reached, or its answer is unusable.
+/// The reason why a webhook call failed: the webhook was not reached, or its response is unusable.
 package struct WebhookFailure: Error, Sendable, Hashable {
     package let message: String
     init(_ message: String) { self.message = message }
