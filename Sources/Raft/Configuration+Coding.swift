@@ -19,7 +19,7 @@ extension Configuration {
         return bytes
     }
 
-    /// nil when the bytes are not a configuration.
+    /// Decodes a configuration; nil if the bytes are malformed.
     package init?(decoding bytes: [UInt8]) {
         var rest = bytes[...]
         guard let version = rest.popFirst(), (1...3).contains(version) else { return nil }

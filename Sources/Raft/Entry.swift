@@ -1,6 +1,6 @@
 // A Raft log entry. Its payload is opaque to Raft, except for configuration entries.
 
-/// A log entry: what is agreed at `index`, by the leader of `term`.
+/// The log entry at `index`, created by the leader of `term`.
 package struct Entry: Hashable, Sendable {
     package enum Kind: UInt8, Sendable {
         /// A command for the state machine.
@@ -37,7 +37,7 @@ package struct Entry: Hashable, Sendable {
     /// The entry as a witness stores it: index and term without the command; configurations complete.
     package var stripped: Entry { kind == .normal ? Entry(term: term, index: index, kind: .stripped) : self }
 
-    /// Its size, as it counts for limits: the bytes and a share of overhead.
+    /// The size that counts against limits: the data plus a fixed overhead.
     package var cost: Int { data.count + Entry.overheadBytes }
     package static let overheadBytes = 32
 }

@@ -24,8 +24,8 @@ package struct Message: Hashable, Sendable {
         case voteResponse(granted: Bool)
         case append(Append)
         case appendResponse(AppendResponse)
-        /// Keeps followers from campaigning; `commit` is never beyond what the receiver acknowledged. `round` is echoed
-        /// (ReadIndex).
+        /// Keeps followers from campaigning. `commit` never exceeds the index that the receiver acknowledged. The
+        /// response echoes `round` (ReadIndex).
         case heartbeat(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// News of the commit index between heartbeats; not answered.
@@ -33,8 +33,9 @@ package struct Message: Hashable, Sendable {
         /// A follower asks for a read index; `context` is fresh each time it is sent.
         case readIndex(context: UInt64)
         case readIndexResponse(context: UInt64, index: LogIndex)
-        /// Stands for a whole snapshot: the sending shell streams its state in chunks, and the receiving shell steps
-        /// this message when it has all of them, with the metadata of what was really sent (never older than asked).
+        /// Represents a whole snapshot. The sending shell streams its state in chunks. The receiving shell steps this
+        /// message when it has them all, with the metadata of the state that was really sent (never older than
+        /// requested).
         case installSnapshot(SnapshotMetadata)
         /// The leader hands over: campaign at once.
         case timeoutNow
@@ -52,10 +53,11 @@ package struct Message: Hashable, Sendable {
         }
     }
 
-    /// `index`: accepted and durable up to here; or, with a rejection, the `previous` that did not match.
+    /// The response to an append. `index` is the last durable entry or, with a rejection, the `previous` that did not
+    /// match.
     package struct AppendResponse: Hashable, Sendable {
         package var index: LogIndex
-        /// Where the leader may look next: the last place where the logs can still agree.
+        /// For a rejection: the last entry at which the logs can still agree, where the leader should try next.
         package var rejection: EntryID?
         /// The sender's log was damaged and is being fetched again: its acknowledgements do not count yet.
         package var isAmnesiac: Bool
@@ -89,7 +91,8 @@ extension Message {
         }
     }
 
-    /// False for what no correct peer sends: counters out of range, entries out of order, undecodable configurations.
+    /// False for a message that no correct peer sends: counters out of range, entries out of order, undecodable
+    /// configurations.
     package var isSane: Bool {
         guard term.rawValue <= counterMax else { return false }
         switch body {

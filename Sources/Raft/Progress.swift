@@ -17,7 +17,7 @@ struct Progress: Sendable {
     /// The first index that is sent next.
     var next: LogIndex
     var state = State.probe(isSent: false)
-    /// It stores no commands. Stays set while the peer is being removed.
+    /// Whether the peer is a witness, which stores no commands. Stays set while the peer is being removed.
     var isWitness = false
     /// Heard from since the last quorum check.
     var isActive: Bool
@@ -27,7 +27,7 @@ struct Progress: Sendable {
     var promisedUntil = Int64.min
     /// The commit index that was last sent to this peer.
     var commitSent = LogIndex.zero
-    /// Its acknowledgements do not count: its log was damaged.
+    /// Whether the peer's log was damaged, so that its acknowledgements do not count.
     var isAmnesiac = false
     /// The tick at which the leader last asked whether entries in flight had arrived.
     var askedTick: UInt64?

@@ -184,7 +184,7 @@ extension RaftCore {
         if !keepsTimer { resetElectionTimer() }
     }
 
-    /// The first entry tells all peers who leads; no heartbeat is needed for it.
+    /// Starts leading. The first entry announces the new leader to all peers, so no heartbeat is needed.
     private mutating func becomeLeader() {
         var answered: [PeerID: Bool] = [:]
         if case .candidate(let ballot) = role { answered = ballot.answers }

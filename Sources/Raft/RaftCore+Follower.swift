@@ -56,7 +56,7 @@ extension RaftCore {
         acknowledge(last, to: leader)
     }
 
-    /// Appends what is new; replaces what conflicts. False when that would undo a committed entry.
+    /// Appends new entries and replaces conflicting ones. Returns false if that would undo a committed entry.
     private mutating func put(_ entries: [Entry]) -> Bool {
         guard let first = entries.firstIndex(where: { !log.holds(EntryID(index: $0.index, term: $0.term)) }) else {
             return true

@@ -38,7 +38,7 @@ extension RaftCore {
         package var isActive: Bool
     }
 
-    /// Empty when this peer does not lead.
+    /// The status of each follower; empty if this peer does not lead.
     package var followers: [FollowerStatus] {
         guard case .leader(let state) = role else { return [] }
         return state.progress.map { progress in

@@ -116,8 +116,8 @@ extension RaftCore {
         advanceConfiguration()
     }
 
-    /// The index up to which a quorum holds the log. `witness` stands in for the index that the witness acknowledged;
-    /// nil: the acknowledged one counts.
+    /// The index up to which a quorum holds the log. `witness`, if given, replaces the index that the witness
+    /// acknowledged.
     func reachedIndex(witness: LogIndex?) -> LogIndex? {
         let (state, members) = (leading, configuration)
         return members.reached { peer in
@@ -139,7 +139,7 @@ extension RaftCore {
         }
     }
 
-    /// True when something was sent.
+    /// Sends a follower as many appends as it may get. Returns whether any was sent.
     private mutating func sendEntries(at position: Int) -> Bool {
         var hasSent = false
         while sendAppend(at: position) { hasSent = true }
@@ -211,8 +211,8 @@ extension RaftCore {
         leading.progress[position].probe(from: match.next)
     }
 
-    /// The shell finished streaming a snapshot of everything up to `index`; nil: it gave up. Every `.installSnapshot`
-    /// message must be answered so.
+    /// Reports that the shell has streamed a snapshot up to `index`, or has given up (nil). The shell must call it for
+    /// every `.installSnapshot` message.
     package mutating func snapshotSent(to peer: PeerID, through index: LogIndex?) {
         guard isLeader, let position = leading.position(of: peer) else { return }
         guard case .snapshot(let pending) = leading.progress[position].state else { return }

@@ -3,8 +3,8 @@
 // known.
 
 extension RaftCore {
-    /// True for a leader that another one may have replaced. It ends when a quorum has answered a round of heartbeats
-    /// that began later: older answers may have been in progress for long.
+    /// Whether this is a leader that may have been replaced. The doubt ends when a quorum answers a round of heartbeats
+    /// that began later, because older answers may have been delayed.
     package var isInDoubt: Bool {
         if case .leader(let state) = role { return state.proof != nil }
         return false

@@ -37,7 +37,8 @@ extension RaftCore {
         leading.reads.wantsRound = true
     }
 
-    /// With leases all reads take the same way, so that their figures count them.
+    /// Whether a follower's read needs no round of heartbeats, because it and the leader form a quorum. Always false
+    /// with lease reads, so that their figures count every read.
     private func confirmsItself(_ origin: LeaderReads.Origin) -> Bool {
         guard case .peer(let sender, let context) = origin, ReadContext.vouches(context), !settings.leaseReads else {
             return false

@@ -36,7 +36,7 @@ extension RaftCore {
         }
     }
 
-    /// False when a message of a later term is to be ignored.
+    /// Handles the later term of a message. Returns false if the message must be ignored.
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVote:

@@ -138,8 +138,8 @@ extension RaftCore {
         }
     }
 
-    /// May not vote or campaign: its log is known to be damaged, or older than what it acknowledged, or it may have
-    /// lost everything.
+    /// Whether this peer may not vote or campaign, because its log is damaged, lacks entries that it acknowledged, or
+    /// may have been lost entirely.
     package var isAmnesiac: Bool { voteMark != nil || isNewborn }
     /// Something decided is not durable yet.
     package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installing != nil || !saves.isEmpty }

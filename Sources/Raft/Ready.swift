@@ -59,7 +59,8 @@ package struct HardState: Hashable, Sendable {
 /// The answer to `readIndex`.
 package struct ReadResult: Hashable, Sendable {
     package var id: ReadID
-    /// Serve the read when this is applied; nil: leadership changed, ask again.
+    /// The index that must be applied before the read is served; nil if leadership changed and the read must be
+    /// repeated.
     package var index: LogIndex?
 }
 
@@ -124,24 +125,24 @@ package enum ProposeRefusal: Error, Hashable, Sendable {
     case tooLarge(bytes: Int)
 }
 
-/// Where proposals were put.
+/// The position of appended proposals in the log.
 package struct Appended: Hashable, Sendable {
     package var term: Term
     package var first: LogIndex
     package var last: LogIndex
 }
 
-/// Why a read was not taken.
+/// The reason why a read was not accepted.
 package enum ReadRefusal: Error, Hashable, Sendable { case noLeader, overloaded }
 
-/// Why a change of members was not taken.
+/// The reason why a membership change was not accepted.
 package enum ConfigurationRefusal: Error, Hashable, Sendable {
     case notLeader(PeerID?)
     /// Another change is not finished, or the leader has not committed in its term yet.
     case changeInProgress
     /// A new voter must be a learner that has caught up.
     case notCaughtUp(PeerID)
-    /// It was a member before: another peer needs another id.
+    /// The ID belonged to a former member; a new peer needs a new ID.
     case usedID(PeerID)
     /// A cluster has at most one witness, beside at least two voters with data; no member becomes one or stops being
     /// one.

@@ -8,7 +8,7 @@ package struct RaftSettings: Hashable, Sendable {
     /// for others.
     package var electionTicksMin = 15
     package var electionTicksMax = 30
-    /// The most by which a peer that runs late itself waits longer (`RaftCore.wait`); 0: it never does.
+    /// The limit on the extra time that a peer waits when it runs late itself (`RaftCore.wait`); 0 disables that.
     package var patienceTicksMax = 50
     /// A leader whose save takes longer hands over; and stops leading `electionTicksMin` later, handed over or not.
     package var saveStallTicks = 50
@@ -50,7 +50,7 @@ package struct RaftSettings: Hashable, Sendable {
     /// passed before the promise was given, or the clock may have jumped. A leader relies on promises for this much
     /// less.
     package var leaseMarginTicks = 4
-    /// Units of `tell(clock:)` in a tick: milliseconds by intention.
+    /// The length of a tick in the units of `tell(clock:)`, which are meant to be milliseconds.
     package var tickUnits = 10
 
     package init() {}

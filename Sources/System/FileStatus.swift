@@ -42,6 +42,6 @@ package struct FileStatus: Sendable {
 
     package func isSameFile(as other: FileStatus) -> Bool { device == other.device && inode == other.inode }
 
-    /// `kind`: S_IFREG, S_IFSOCK and so on.
+    /// Whether the file has this type: S_IFREG, S_IFSOCK and so on.
     package func isKind(_ kind: mode_t) -> Bool { found.mode & Self.kindBits == UInt32(kind) }
 }

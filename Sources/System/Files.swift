@@ -152,8 +152,8 @@ package enum Files {
         do throws(FileError) { return try list(path) } catch { return [] }
     }
 
-    /// Removes a file or a tree without following links or crossing into another file system; what is absent is fine.
-    /// Only the path above it has to be out of others' reach.
+    /// Removes a file or a tree without following links or entering another file system. A missing path is not an
+    /// error. Only the directories above it must be safe from other users.
     package static func removeTree(_ path: String) throws(FileError) {
         let folder = parent(of: path)
         do throws(FileError) {
@@ -163,7 +163,7 @@ package enum Files {
         }
     }
 
-    /// Removes a file; what is absent is fine. `isDurable`: it stays away after a power cut.
+    /// Removes a file; a missing one is not an error. With `isDurable`, the removal survives a power cut.
     package static func remove(_ path: String, isDurable: Bool = false) throws(FileError) {
         guard unlink(path) == 0 else {
             if errno == ENOENT { return }

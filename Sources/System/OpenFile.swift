@@ -47,7 +47,7 @@ package final class OpenFile: Sendable {
 
 /// The entries of an open directory. Their names are bytes, which need not be text.
 final class DirectoryStream {
-    /// Where the name is in an entry, on all machines of 64 bits.
+    /// The offset of the name in a directory entry. The fallback is right for all 64-bit machines.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
     private static let dot = CChar(46)
 
@@ -69,7 +69,7 @@ final class DirectoryStream {
 
     var descriptor: Int32 { dirfd(stream) }
 
-    /// Where the next entry stands; good for another stream of the same directory.
+    /// The position of the next entry. It is also valid for another stream of the same directory.
     var position: Int {
         get { telldir(stream) }
         set { seekdir(stream, newValue) }

@@ -81,7 +81,8 @@ extension TenantDirectory {
         return new
     }
 
-    /// Removes a file, or a directory with all that is in it; what is absent is fine. It enters no other file system.
+    /// Removes a file, or a directory with its content, without entering another file system. A missing entry is not an
+    /// error.
     package func remove(_ name: String) throws(FileError) {
         try check(name)
         var removal = TreeRemoval("\(path)/\(name)")

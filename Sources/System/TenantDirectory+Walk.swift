@@ -46,7 +46,7 @@ private struct TreeWalk {
     private struct Level {
         var stream: DirectoryStream?
         let status: FileStatus?
-        /// Where a closed stream continues.
+        /// The position at which to continue after the stream was closed.
         var position = 0
     }
 
@@ -75,8 +75,8 @@ private struct TreeWalk {
         begin(try DirectoryStream(opened, path))
     }
 
-    /// Back to the directory above. If the tenant has moved the current one away, the walk continues further up, and
-    /// what stood beside it is left out.
+    /// Returns to the parent directory. If the tenant has moved the current one away, the walk continues further up and
+    /// skips its former siblings.
     mutating func leave() throws(FileError) {
         guard let left = levels.popLast()?.stream, let above = levels.last, above.stream == nil else { return }
         let opened = openat(left.descriptor, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -73,7 +73,7 @@ package final class TenantDirectory: Sendable {
 
     // MARK: part by part
 
-    /// `mode`: of the directory that is made if the part is missing; nil: it must be there.
+    /// One component of a path. If it is missing, a directory with `mode` is created; without a mode it must exist.
     private struct Part {
         var name: String
         var mode: mode_t?

@@ -14,7 +14,8 @@ struct TreeRemoval {
 
     init(_ path: String) { self.path = path }
 
-    /// `top`: the directory where the tree begins; nil for that one itself.
+    /// Removes an entry and its content. `top` is the directory at the root of the tree, or nil when that itself is
+    /// removed.
     mutating func remove(
         _ name: UnsafePointer<CChar>, in directory: Int32, top: Int32? = nil, depth: Int = 0
     ) throws(FileError) {

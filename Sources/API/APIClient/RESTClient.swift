@@ -36,7 +36,7 @@ package final class RESTClient: ObjectClient {
     private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
     private let metrics = Mutex<RESTClientMetrics?>(nil)
 
-    /// Refuses with `HTTPClientError.invalidRequest` when a server is no URL.
+    /// Throws `HTTPClientError.invalidRequest` if a server is not a URL.
     package init(
         _ configuration: RESTClientConfiguration, group: any EventLoopGroup, logger: Logger
     )

@@ -42,7 +42,7 @@ final class WatchLines: Sendable {
         }
     }
 
-    /// Nil for an empty line and for types that are not known.
+    /// Parses one line of a watch; nil for an empty line or an unknown event type.
     static func event(_ line: [UInt8]) throws -> WatchEvent? {
         if line.allSatisfy({ $0 == 0x20 || $0 == 0x0d }) { return nil }
         let tree: JSON

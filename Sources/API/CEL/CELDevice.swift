@@ -62,7 +62,7 @@ package struct CELDeviceSelector: Sendable {
     package static let costMax: UInt64 = 1_000_000
     private let program: CELProgram
 
-    /// Why a text is no selector, worded as in Kubernetes.
+    /// The reason why a selector is invalid, worded as in Kubernetes.
     package struct Flaw: Error, Sendable, Hashable {
         package let message: String
     }

@@ -25,7 +25,8 @@ package struct CELEnvironment: Sendable {
 
     private init(functions: FunctionTable) { self.functions = functions }
 
-    /// nil declares nothing: expressions that name the variable do not compile.
+    /// This environment plus a variable. A nil `schema` declares nothing, so expressions that name the variable do not
+    /// compile.
     package func declaring(_ name: String, _ schema: CELSchema?) -> CELEnvironment {
         guard let schema else { return self }
         var changed = self
@@ -97,7 +98,7 @@ extension CELEnvironment {
         return Dictionary(uniqueKeysWithValues: plain.map { ($0.name, $0) })
     }()
 
-    /// nil for an unknown type; within it nil for an unknown field.
+    /// The type of a field. The outer optional is nil for an unknown type, the inner one for an unknown field.
     func fieldType(_ field: String, of type: String) -> CELType?? {
         if let schema = objects[type] { return .some(schema.property(field)?.schema.type) }
         return hasPatches ? PatchLibrary.fieldType(field, of: type) : nil

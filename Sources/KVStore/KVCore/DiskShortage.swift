@@ -4,7 +4,7 @@
 // The reports are not in the Raft log; each expires after three seconds.
 import Raft
 
-/// Which members have little free space, as far as known here.
+/// Tracks which members are low on disk space, as far as this member knows.
 struct DiskShortage: Sendable {
     static let tellMilliseconds: Int64 = 1000
     static let freshMilliseconds = 3 * tellMilliseconds

@@ -10,7 +10,7 @@ package struct RevisionEvents: Hashable, Sendable {
         self.revision = revision
         self.events = events
     }
-    /// Its size, as it counts for the window's limit.
+    /// The size that counts against the window's limit.
     package var bytes: Int { events.reduce(64) { $0 + $1.bytes } }
 
     /// Splits the changes, in order, into pieces of about `bytesMax`. One revision can be large: a deletion of all keys
@@ -66,7 +66,7 @@ package struct EventWindow: Sendable {
     package private(set) var bytes = 0
     package private(set) var count = 0
     private var blocks: [[RevisionEvents]] = []
-    /// How many revisions of the first block are dropped.
+    /// The number of revisions at the start of the first block that were dropped.
     private var head = 0
     /// Blocks that a compaction dropped, freed one by one: freeing them all at once takes longer than a write may wait.
     private var retired: [[RevisionEvents]] = []
@@ -78,7 +78,7 @@ package struct EventWindow: Sendable {
     /// Adds the next revision; a gap would be a broken invariant of the state machine.
     package mutating func append(_ item: RevisionEvents) { append(item, bytes: item.bytes) }
 
-    /// `bytes`: the item's.
+    /// Appends the next revision, whose size is `itemBytes`.
     mutating func append(_ item: RevisionEvents, bytes itemBytes: Int) {
         precondition(item.revision == last.next, "window at \(last) was given \(item.revision)")
         _ = retired.popLast()

@@ -149,7 +149,7 @@ extension RangeRequest {
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
     }
 
-    /// Below, equal or above zero as `a` sorts before, with or after `b`.
+    /// Compares two records by the sort target: negative if `a` comes first, 0 if they are equal, otherwise positive.
     func order(_ a: KeyValue, _ b: KeyValue) -> Int {
         func compare<T: Comparable>(_ x: T, _ y: T) -> Int { x < y ? -1 : (y < x ? 1 : 0) }
         switch sortTarget {

@@ -8,9 +8,9 @@ package struct Member: Hashable, Sendable {
     package var name: String
     package var host: String
     package var port: Int
-    /// Its addresses for clients, as it reported them.
+    /// The member's addresses for clients, as it reported them.
     package var clientURLs: [String]
-    /// It was added as a permanent learner: it does not ask for promotion by itself.
+    /// Whether the member was added as a permanent learner, which does not ask for promotion by itself.
     package var staysLearner: Bool
 
     package init(

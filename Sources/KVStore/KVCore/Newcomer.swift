@@ -29,11 +29,12 @@ package struct FoundingQuestion: Hashable, Sendable {
 package enum FoundingAnswer: Hashable, Sendable {
     /// The answering member has no data either.
     case nothing(directory: UInt64)
-    /// It has data, and founded its cluster together with these directories.
+    /// The answering member has data, and founded its cluster together with these directories.
     case founded(Founders)
-    /// It has data, and a majority confirms that the asking member never voted and never stored an entry.
+    /// The answering member has data, and a majority confirms that the asking member never voted and never stored an
+    /// entry.
     case isUnknown
-    /// It has data, and the asking member may have taken part.
+    /// The answering member has data, and the asking member may have taken part.
     case tookPart
     /// No answer now: ask it again, or another member.
     case cannotTell
@@ -53,14 +54,14 @@ package struct Newcomer: Hashable, Sendable {
     private var empty: Founders = [:]
     private var confirmed: Set<PeerID> = []
 
-    /// `members`: of the new cluster, or of the running one that it joins.
+    /// `members` are those of the new cluster, or of the running one that this member joins.
     package init(_ question: FoundingQuestion, members: [PeerID], witness: PeerID?) {
         self.question = question
         others = Set(members).subtracting([question.member, witness].compactMap { $0 })
         if others.isEmpty { verdict = .isNew }
     }
 
-    /// `asked`: the round in which the question was sent.
+    /// Records a peer's answer. `asked` is the round in which the question was sent.
     package mutating func note(_ answer: FoundingAnswer, by peer: PeerID, asked: Int) {
         guard verdict == .open else { return }
         switch answer {
@@ -96,9 +97,9 @@ package struct Newcomer: Hashable, Sendable {
 }
 
 extension ReplicaCore {
-    /// The answer of a member with data. nil: it must confirm with a majority first, by a linearizable read; if this is
-    /// still nil afterwards, the answer is `isUnknown`. `hasJoined`: this member was added to a running cluster, and
-    /// does not know its founders.
+    /// The answer of a member with data to a newcomer. Nil means that it must first confirm its state with a
+    /// linearizable read; if the result is still nil then, the answer is `isUnknown`. `hasJoined` says that this member
+    /// was added to a running cluster, and does not know its founders.
     package func answer(_ question: FoundingQuestion, founders: Founders, hasJoined: Bool) -> FoundingAnswer? {
         let members = raft.configuration
         if members.former.contains(question.member) { return .tookPart }

@@ -40,7 +40,8 @@ final class TreeNode: @unchecked Sendable {
 
 /// Records in key order; copying it is O(1).
 package struct OrderedTree: Sendable {
-    /// While readers hold a snapshot, a write copies a node of each level: narrow nodes keep that small.
+    /// The maximum width of a node. While readers hold a snapshot, a write copies one node of each level, so narrow
+    /// nodes keep writes cheap.
     static let widthMax = 16
     static let widthMin = 4
     var root = TreeNode(records: [])

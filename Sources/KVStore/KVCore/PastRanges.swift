@@ -2,7 +2,7 @@
 // The member that received the request then fills in the results from its own history.
 
 extension RangeRequest {
-    /// It reads at a past revision.
+    /// Whether the request reads at a past revision.
     package var isOfPast: Bool { revision.map { $0 > .zero } ?? false }
 }
 

@@ -2,7 +2,7 @@
 // revisions, oldest first. The first change of each key reveals its value at the requested revision. Only one key range
 // is collected, so a small read needs little memory. It must return no view if a revision is missing.
 
-/// Collects what changed since a revision, then answers the view.
+/// Builds the view of a past revision from the changes since then.
 package struct PastView: Sendable {
     package let revision: Revision
     private let snapshot: StoreSnapshot

@@ -42,7 +42,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// These proposals were not appended: the sender is not the leader, or its log is full.
     case proposeRefused([UInt64])
     case snapshotChunk(SnapshotChunk)
-    /// `next`: the piece that is wanted; nil: give up.
+    /// The receiver's answer to a snapshot piece. `next` is the piece that it wants, or nil to abort.
     case snapshotAnswer(transfer: UInt64, next: UInt64?)
     /// To the leader: a membership change. There is no reply; the Raft configuration shows the result.
     case change(MemberChange)

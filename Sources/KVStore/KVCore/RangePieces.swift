@@ -11,7 +11,7 @@ package struct RangePieces: Sendable {
         package var count: Int64 = 0
     }
 
-    /// The most records that are examined for one chunk. A chunk may be empty if none of them matches.
+    /// The maximum number of records that are examined for one chunk. A chunk may be empty if none of them matches.
     package static let visitsMax = 10_000
     private let view: KVView
     private let request: RangeRequest
@@ -35,7 +35,7 @@ package struct RangePieces: Sendable {
         visitsLeft = view.visits(request)
     }
 
-    /// The most records that the next piece visits.
+    /// The maximum number of records that the next piece visits.
     package var visits: Int { request.isSorted ? visitsLeft : min(visitsLeft, Self.visitsMax) }
 
     package mutating func take() -> Piece {

@@ -12,7 +12,7 @@ struct ReadEntry: Sendable {
     }
     let entry: Entry
     private(set) var content = Content.nothing
-    /// As its leader counted it.
+    /// The log time that the leader recorded in the entry.
     private(set) var logTime: Int64?
 
     /// True for an entry that only records log time.
@@ -38,7 +38,7 @@ struct ReadEntry: Sendable {
 }
 
 extension StateMachine {
-    /// The most keys that the entry deletes or visits, besides those that it names.
+    /// An upper bound of the keys that the entry deletes or visits, besides those that it names.
     func work(_ read: ReadEntry) -> Int {
         guard case .proposal(let proposal) = read.content, !read.entry.isFenced else { return 0 }
         switch proposal.command {

@@ -2,7 +2,7 @@
 // that received it does the work, on any thread. The semantics are those of `StateMachine+Txn.swift`.
 
 extension Txn {
-    /// True when no branch writes, or reads at a past revision.
+    /// Whether the transaction only reads the current revision: no branch writes, and none reads a past revision.
     package var readsPresentOnly: Bool {
         func isRead(_ op: Op) -> Bool {
             switch op {
@@ -20,10 +20,10 @@ package struct ReadTxn: Sendable {
     private let view: KVView
     private let txn: Txn
     private let decisions: [Bool]
-    /// How many records will be looked at, about.
+    /// The approximate number of records that the transaction will visit.
     package let visited: Int
 
-    /// Throws when the transaction is malformed, or would look at more than a transaction may.
+    /// Throws if the transaction is malformed or would visit too many records.
     package init(_ txn: Txn, in view: KVView) throws(Refusal) {
         if let refusal = TxnShape.check(txn) { throw refusal }
         self.view = view

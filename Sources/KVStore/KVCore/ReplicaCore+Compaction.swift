@@ -7,7 +7,7 @@ import Raft
 /// A follower that was sent a snapshot, or is being sent one, needs the log from there on.
 struct LogHold: Sendable {
     let peer: PeerID
-    /// It has everything up to here, or will have it.
+    /// The index up to which the follower has the log, or will have it after the snapshot.
     var index: LogIndex
     /// When the hold expires; nil while the snapshot is being sent.
     var until: Int64?

@@ -125,9 +125,9 @@ extension ReplicaCore {
         peer == id || raft.followers.contains { $0.id == peer && $0.match > .zero }
     }
 
-    /// True for a member that may have stored entries: a former one, or a voter in the directory. First members are
-    /// entered there after their first stored entry, and later ones are promoted after theirs. nil: unknown, because
-    /// the state with the directory is not read yet.
+    /// Whether a member may have stored entries: a former member, or a voter in the directory. Founding members enter
+    /// the directory after their first stored entry, and later members are promoted after theirs. Nil while the state
+    /// with the directory has not been read.
     package func tookPart(_ peer: PeerID) -> Bool? {
         guard !awaitsState else { return nil }
         let configuration = raft.configuration

@@ -4,7 +4,7 @@
 // is unknown.
 import Raft
 
-/// Where a proposal is.
+/// The progress of a proposal: waiting, appended or forwarded.
 enum ProposalPlace: Hashable, Sendable {
     case waiting
     case appended(Term)

@@ -38,7 +38,7 @@ extension ReplicaCore {
     static var snapshotResendMilliseconds: Int64 { 500 }
     static var snapshotGiveUpMilliseconds: Int64 { 5000 }
 
-    /// `isRepair`: the receiver has the log; it lacks a state that it can trust.
+    /// Starts sending a snapshot. With `isRepair`, the receiver has the log but no state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
         senders.removeAll { $0.peer == peer }
         // A replica that joined recently may not have applied enough to know the members at its applied index.
@@ -69,7 +69,7 @@ extension ReplicaCore {
         sender.chunk.message = Message(from: id, to: sender.peer, term: raft.term, .installSnapshot(sender.metadata))
     }
 
-    /// The receiver wants `next`; nil: it gave up.
+    /// Handles the receiver's answer: `next` is the piece that it wants, or nil if it gave up.
     mutating func snapshotAnswered(_ transfer: UInt64, _ next: UInt64?, by peer: PeerID) {
         guard let i = senders.firstIndex(where: { $0.transfer == transfer && $0.peer == peer }) else { return }
         guard let next else { return endSender(i, succeeded: false) }

@@ -15,7 +15,7 @@ package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
 package enum ReplicaFailure: Error, Hashable, Sendable {
     /// Nothing was appended anywhere.
     case noLeader
-    /// It may have been appended.
+    /// The proposal may have been appended.
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
@@ -268,7 +268,7 @@ package struct ReplicaCore: Sendable {
     package var committedConfiguration: Configuration {
         raft.configuration(at: state.appliedIndex) ?? raft.configuration
     }
-    /// This program is too old for what the cluster writes.
+    /// Whether this program is too old for the entries that the cluster writes.
     package var isOutdated: Bool { versions.fault != nil }
     /// Why this replica has stopped.
     package var fault: String? { raft.fault ?? versions.fault }
@@ -288,8 +288,8 @@ package struct ReplicaCore: Sendable {
         return known.values.sorted { $0.id < $1.id }
     }
 
-    /// The most time that one clock report can add. In a longer gap the process was suspended or its clock jumped, so
-    /// it could not serve clients.
+    /// The limit on the time that one clock report can add. In a longer gap the process was suspended or its clock
+    /// jumped, so it could not serve clients.
     package static let silenceMillisecondsMax: Int64 = 1000
 
     /// Whether a timeout now expires before the granted sleep ends. The shell must then call `rest` again.

@@ -21,7 +21,7 @@ package struct RevisionTimes: Sendable {
     private var lastSecond: Int64?
     private var taken = Revision.zero
 
-    /// `revision`: the one that the state already has.
+    /// `revision` is the one that the state already has.
     package init(after revision: Revision) { last = revision }
 
     /// The state has reached a revision. `clock`: the wall clock, in milliseconds since 1970.

@@ -27,7 +27,7 @@ package enum Outcome: Hashable, Sendable {
     /// The transaction was executed, but its large results are no longer kept.
     case txnSettled(succeeded: Bool, revision: Revision)
     case lease(LeaseID, ttlMilliseconds: Int64)
-    /// Remaining lifetimes in the order of the request; 0: no such lease.
+    /// The remaining lifetimes of the leases, in the order of the request; 0 for an unknown lease.
     case kept([Int64])
     case done(Revision)
     case fenced
@@ -56,7 +56,7 @@ package enum Refusal: Error, Hashable, Sendable {
 
 /// The executed serials of one client.
 package struct Session: Hashable, Sendable {
-    /// The most outcomes that are kept for a client that never settles them.
+    /// The maximum number of outcomes that are kept for a client that never settles them.
     package static let outcomesMax = 8192
     package var client: ClientID
     /// Log time of the last command.

@@ -14,7 +14,7 @@ package struct SnapshotSource: Sendable {
     private var hasHead = false
     package private(set) var isDone = false
 
-    /// `pieceBytes`: a piece is full when it has so many.
+    /// `pieceBytes` is the size at which a piece is full.
     package init(_ state: StateMachine, pieceBytes: Int = ReplicaLimits().snapshotPieceBytes) {
         self.state = state
         self.pieceBytes = pieceBytes
@@ -77,7 +77,7 @@ package struct SnapshotSink: Sendable {
     private var members: [Member] = []
     private var history: [RevisionEvents] = []
 
-    /// `bytesMax`: of all pieces together.
+    /// `bytesMax` limits the size of all pieces together.
     package init(bytesMax: Int = .max) { self.bytesMax = bytesMax }
 
     package mutating func add(_ piece: [UInt8]) throws(DecodeError) {

@@ -90,7 +90,7 @@ struct StateAgreement: Sendable {
 extension ReplicaCore {
     static var stateAskMilliseconds: Int64 { 500 }
     static var comparisonAskMilliseconds: Int64 { 5000 }
-    /// The most bytes of an entry that only records log time.
+    /// The maximum size of an entry that only records log time.
     private static var tickBytesMax: Int { 128 }
 
     /// The state is quarantined: this replica does not apply entries, serve or ask for leadership until it has another

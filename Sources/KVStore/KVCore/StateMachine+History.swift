@@ -20,7 +20,7 @@ extension StateMachine {
     }
 }
 
-/// A view together with what is needed to look back from it; immutable, for readers on any thread.
+/// A view with the recent events that are needed to read past revisions. Immutable, for readers on any thread.
 package struct StoreSnapshot: Sendable {
     package var view: KVView
     var window: EventWindow

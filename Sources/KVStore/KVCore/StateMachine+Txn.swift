@@ -6,7 +6,7 @@
 // validated here and returns nothing; the replica that received the request fills it in (`PastRanges.swift`).
 
 extension StateMachine {
-    /// Records that the comparisons and ranges of one transaction look at.
+    /// The limit on the records that the comparisons and ranges of one transaction visit.
     static let visitedMax = 1_000_000
 
     mutating func transact(_ txn: Txn, _ change: inout Change) -> Outcome {
@@ -98,7 +98,7 @@ extension StateMachine {
 // MARK: Comparisons
 
 extension OrderedTree {
-    /// How many records a comparison looks at, at most.
+    /// The maximum number of records that a comparison visits.
     func visits(_ compare: Compare) -> Int { compare.range.single == nil ? count(compare.range) : 1 }
 
     func satisfies(_ compare: Compare) -> Bool {

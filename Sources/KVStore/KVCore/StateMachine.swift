@@ -170,7 +170,7 @@ struct Change {
 }
 
 extension StateMachine {
-    /// `complete` copies to the new record what it keeps of the old one.
+    /// Stores a record and returns the previous one. `complete` copies the fields that carry over from the old record.
     mutating func put(
         _ wanted: KeyValue, _ change: inout Change, _ complete: (inout KeyValue, KeyValue) -> Void
     ) -> KeyValue? {

@@ -151,7 +151,7 @@ package struct RangeRequest: Hashable, Sendable {
     package var range: KeyRange
     /// The maximum number of records; 0 for no limit.
     package var limit: Int64
-    /// nil = now.
+    /// The revision to read; nil for the current one.
     package var revision: Revision?
     package var sortTarget: SortTarget
     package var sortOrder: SortOrder
@@ -175,7 +175,7 @@ package struct RangeRequest: Hashable, Sendable {
     }
 }
 
-/// Comparisons, and what is done when all hold (`success`) or not (`failure`); atomic.
+/// An atomic transaction: if all comparisons hold, `success` runs, and otherwise `failure`.
 package struct Txn: Hashable, Sendable {
     package var compares: [Compare]
     package var success: [Op]

@@ -46,7 +46,7 @@ struct VersionAgreement: Sendable {
 
 extension ReplicaCore {
     static var versionMilliseconds: Int64 { 1000 }
-    /// How long a member's report holds.
+    /// How long a member's version report stays valid.
     static var versionFreshMilliseconds: Int64 { 3 * versionMilliseconds }
 
     /// False if this binary is too old for the entry and must stop.

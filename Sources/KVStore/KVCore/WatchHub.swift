@@ -25,7 +25,7 @@ package enum WatchDelivery: Hashable, Sendable {
     case ended(WatchEnd)
 }
 
-/// Why a watch was ended that could continue elsewhere, or later.
+/// The reason why a watch was ended although it could continue elsewhere, or later.
 package enum WatchEnd: Hashable, Sendable {
     /// Too many requests already wait for the replica.
     case overloaded
@@ -45,7 +45,7 @@ package struct WatchNotice: Hashable, Sendable {
 package struct WatchHub: Sendable {
     package static let watchesMax = 100_000
 
-    /// `after`: the watch gets only later revisions, even if the store has not reached this one yet.
+    /// A registered watch. It gets only revisions later than `after`, even if the store has not reached that one yet.
     private struct Watch: Sendable {
         var id: WatchID
         var range: KeyRange

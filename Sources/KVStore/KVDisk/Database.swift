@@ -185,7 +185,7 @@ final class Statement {
         return self
     }
 
-    /// True while there is a row.
+    /// Advances to the next row; returns false if there is none.
     func step() throws(DiskError) -> Bool {
         let code = sqlite3_step(handle)
         try database.check(code)

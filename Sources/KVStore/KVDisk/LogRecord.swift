@@ -66,7 +66,7 @@ struct LogBatch {
 /// Takes records from the bytes of a segment until the chain breaks.
 struct LogRecordReader {
     private let bytes: [UInt8]
-    /// Where the next record begins.
+    /// The offset of the next record.
     private(set) var position = 0
     private(set) var chain: UInt64
     /// The next record is intact and of an unknown kind: a newer version wrote it.

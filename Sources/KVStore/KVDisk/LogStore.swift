@@ -14,7 +14,7 @@ package final class LogStore: @unchecked Sendable {
     }
     private let medium: any LogMedium
     private var segments: [any LogMediumSegment] = []
-    /// Where the next record goes in the last segment.
+    /// The offset in the last segment at which the next record is written.
     private var end = 0
     package private(set) var hardState = HardState()
     /// The hard state according to the log's records; the mark may have added a vote.
@@ -354,7 +354,7 @@ struct LogReplay {
     /// A newer version wrote some of the records: to ignore them would lose data.
     private(set) var isForeign = false
 
-    /// False when the segment does not follow what was read before.
+    /// Replays a segment. Returns false if it does not continue the segments that were read before.
     mutating func add(_ segment: UInt64, _ bytes: [UInt8]) -> Bool {
         var reader = LogRecordReader(bytes, after: 0)
         defer { isForeign = reader.isForeign }

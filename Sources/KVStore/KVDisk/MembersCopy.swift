@@ -53,7 +53,7 @@ package struct MembersCopy: Hashable, Sendable {
     }
 }
 
-/// Where the copy is kept.
+/// The storage of the copy of the membership.
 package protocol MembersMedium: Sendable {
     /// The stored bytes; nil if there are none.
     func read() -> [UInt8]?

@@ -22,9 +22,9 @@ package struct ReplicaDisk: Sendable {
     /// Removes the mark of a new member. Call it once the member has durably caught up.
     package func forgetNewborn() throws(DiskError) { try directory?.forgetNewborn() }
 
-    /// `initial`: the members of a new cluster; used only when the directory is empty. `cluster`: the one that the
-    /// state must belong to. `mayHaveBeen`: a new cluster can elect a leader without this member, so an empty log may
-    /// mean a lost disk. `reading`: how the log and its mark are read.
+    /// Opens a data directory. `initial` lists the members of a new cluster, and is used only if the directory is
+    /// empty. The state must belong to `cluster`. `mayHaveBeen` says that a new cluster can elect a leader without this
+    /// member, so an empty log may mean a lost disk. `reading` reads the log and its mark.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil

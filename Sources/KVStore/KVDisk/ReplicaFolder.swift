@@ -85,8 +85,8 @@ package struct ReplicaStart: Sendable {
         (restored, machine, state) = (disk.restored, disk.machine, disk.found)
     }
 
-    /// Starts from the log alone, before it is known how far entries are applied. nil: the log is new, the members are
-    /// not known, or no other member could lead meanwhile.
+    /// Starts from the log alone, before the applied index is known. Returns nil if the log is new, the members are
+    /// unknown, or no other member could lead meanwhile.
     package init?(_ log: LogStore, _ found: LogStore.Found, _ copy: MembersCopy) throws(DiskError) {
         guard !found.isNew, !copy.configuration.voters.isEmpty,
             (found.configuration ?? copy.configuration).allVoters.count > 1

@@ -7,7 +7,7 @@ import Raft
 struct StateStart {
     private(set) var machine = StateMachine()
     private(set) var configuration = Configuration.empty
-    /// Why another state is needed.
+    /// The damage that makes it necessary to fetch another state, if any.
     private(set) var damage: String?
     /// The state is rebuilt from the log's beginning, and replaces the contents of the database.
     private(set) var isRemade = false

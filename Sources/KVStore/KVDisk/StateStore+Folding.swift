@@ -6,7 +6,7 @@ import KVCore
 /// The changes that the table of records still lacks.
 struct Folding {
     static let keysMax = 32_768
-    /// The most writes between two updates of the table, so that a start has little to apply.
+    /// The maximum number of writes between two updates of the table, so that a start has little to replay.
     static let writesMax = 16
     /// The table of records holds everything through here.
     private(set) var folded = Revision(1)
@@ -31,7 +31,7 @@ struct Folding {
         for event in item.events { pending[event.current.key] = .some(event.kind == .put ? event.current : nil) }
     }
 
-    /// `needs`: history below this revision is about to be removed.
+    /// Whether the table must be updated now. History below `revision` is about to be removed.
     func isDue(needs revision: Revision) -> Bool {
         pending.count >= Self.keysMax || writes >= Self.writesMax || revision.rawValue &- 1 > folded.rawValue
     }

@@ -145,7 +145,7 @@ extension StateStore {
         return history.reversed()
     }
 
-    /// The counters with what belongs to them; checked against the whole row where it has a checksum.
+    /// The encoded counters from the `meta` row. If the row has a checksum, the whole row is verified.
     private func numbers(of meta: Statement, isSummed: Bool) throws(DiskError) -> [UInt8] {
         let bytes = meta.bytes(1)
         guard isSummed else { return bytes }

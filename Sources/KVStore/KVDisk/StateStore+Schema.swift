@@ -35,7 +35,7 @@ extension StateStore {
         var isNew: Bool { missing.count == StateStore.tables.count }
     }
 
-    /// Makes the tables of a new database; tells which are missing in another one.
+    /// Creates the tables of a new database. For an existing one, reports which are missing or altered.
     static func prepareTables(_ database: Database) throws(DiskError) -> Schema {
         let known = try database.prepare("SELECT name, sql FROM sqlite_master WHERE type = 'table'")
         var found: [[UInt8]: [UInt8]] = [:]

@@ -33,7 +33,8 @@ package final class StateStore: Sendable {
     /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
     let reusable = Atomic<Int>(0)
 
-    /// The cluster to which the state belongs; written with it, and compared at startup. nil: not known here.
+    /// The cluster that the state belongs to; nil if it is not known here. It is written with the state and compared at
+    /// startup.
     let cluster: UInt64?
     let members: (any MembersMedium)?
     /// Asked while the database is read; reading ends when it returns false.
@@ -66,8 +67,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// A file that is no database is not touched: an empty store stands in for it until it is known whether this member
-    /// can get its state elsewhere.
+    /// Opens the database. A file that is not a database is left untouched: an empty store stands in for it until it is
+    /// known whether this member can get its state elsewhere.
     static func openOrStandIn(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
         isWanted: @escaping @Sendable () -> Bool = { true }

@@ -14,8 +14,8 @@ struct WALRepetition {
     private static let frameHeadBytes = 24
     private static let magic: UInt32 = 0x377f_0682
     private static let pageBytesMax = 65_536
-    /// Bytes written at a time. SQLite's own files take less than 128 KiB at once, as no page is larger than half of
-    /// that.
+    /// The size of one write. SQLite's own file layer accepts less than 128 KiB at once, as no page is larger than half
+    /// of that.
     private static let pieceBytes = 64 << 10
 
     private let file: UnsafeMutablePointer<sqlite3_file>

@@ -11,7 +11,7 @@ private final class MethodTally: Sendable {
     let started = Atomic<UInt64>(0)
     private let ended: [Ending]
     let durations: MetricFamily?
-    /// Made once: calls keep a reference and allocate nothing.
+    /// Counts a call's outcome. The closure is created once, so that calls allocate nothing.
     let count: @Sendable (GRPCCode) -> Void
 
     final class Ending: Sendable { let count = Atomic<UInt64>(0) }
@@ -57,7 +57,7 @@ final class CallMetrics: Sendable {
     ]
     private let tallies: [String: MethodTally]
 
-    /// `isExtensive`: measures durations, too.
+    /// With `isExtensive`, durations are measured too.
     init(_ registry: MetricsRegistry, isExtensive: Bool) {
         let durations =
             isExtensive

@@ -25,7 +25,7 @@ struct EtcdCandidacy: Sendable {
         Key(prefix.bytes + Array(String(lease.rawValue, radix: 16).utf8))
     }
 
-    /// True while the key that was created at this revision exists.
+    /// The comparison that holds while the key that was created at this revision exists.
     var isCurrent: Compare { Compare(range: KeyRange(key), .equal, .createRevision(revision)) }
 }
 
@@ -45,7 +45,8 @@ final class ChangeGate: Sendable {
         call.onClose { [weak self] in self?.close() }
     }
 
-    /// The first changes in the range after the revision; empty: read the keys again; nil: the call is closed.
+    /// Waits for the first changes in the range after the revision. An empty result means that the caller must read the
+    /// keys again; nil means that the call is closed.
     func next(_ range: KeyRange, after revision: Revision) async -> [KVEvent]? {
         var watch: WatchID?
         let events = await withUnsafeContinuation { (waiting: UnsafeContinuation<[KVEvent]?, Never>) in
@@ -156,7 +157,7 @@ extension EtcdService {
         }.id
     }
 
-    /// Returns when no older key is left; false: the call was closed before.
+    /// Waits until no older key is left. Returns false if the call was closed first.
     func waitForTurn(_ candidacy: EtcdCandidacy, _ gate: ChangeGate) async -> Bool {
         while true {
             // This view already has the candidate's key, so no older key can appear later.

@@ -192,7 +192,7 @@ package enum EtcdRequests {
         return found
     }
 
-    /// A field of bytes, or an embedded message; nil: it is not there.
+    /// The bytes of a field or an embedded message; nil if it is absent.
     package static func message(_ field: UInt32, _ bytes: [UInt8]) throws(GRPCStatus) -> [UInt8]? {
         var reader = ProtobufReader(bytes)
         var found: [UInt8]?

@@ -11,7 +11,7 @@ import NetPKI
 import Raft
 import Synchronization
 
-/// An address to listen on. `tls` nil: plain text; its protocols should be `h2` and `http/1.1`.
+/// An address to listen on, in plain text if `tls` is nil. With TLS, the ALPN protocols should be `h2` and `http/1.1`.
 package struct EtcdListener: Sendable {
     package var host: String
     package var port: Int

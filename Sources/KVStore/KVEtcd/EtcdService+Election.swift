@@ -116,7 +116,8 @@ extension EtcdService {
         }
     }
 
-    /// Sends the proclamations of one leader until it ends, or waits for the first leader; false: the call is closed.
+    /// Sends the proclamations of the current leader until it ends, or waits for the first leader. Returns false if the
+    /// call is closed.
     private func tell(_ prefix: Key, _ call: GRPCServerCall, _ gate: ChangeGate) async -> Bool {
         let view = replica.view()
         guard let leader = EtcdService.first(prefix, view) else {

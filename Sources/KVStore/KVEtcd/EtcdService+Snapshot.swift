@@ -100,7 +100,7 @@ private final class SnapshotStream: @unchecked Sendable {
     private static let pieceBytes = BoltWriter.pieceBytes
     /// The thread is at most this far ahead of the client.
     private static let aheadBytesMax = 4 << 20
-    /// How long the thread waits for the client, each time and in all.
+    /// How long the thread waits for the client at a time. The next limit is for all waits together.
     private static let waitMilliseconds = 200
     private static let waitsMillisecondsMax: Int64 = 5000
 
@@ -109,11 +109,12 @@ private final class SnapshotStream: @unchecked Sendable {
     private struct State {
         /// The spool for pieces that have to wait; nil while all were sent directly.
         var spool: SnapshotSpool?
-        /// Bytes in the spool, counted by the thread, and those taken from it, by the event loop.
+        /// The bytes that the thread has written to the spool. `taken` counts those that the event loop has read from
+        /// it.
         var written = 0
         var taken = 0
         var sent = 0
-        /// Follows the last piece; nil: not computed yet.
+        /// The digest that follows the last piece; nil until it is computed.
         var digest: [UInt8]?
         var stall: Scheduled<Void>?
     }
@@ -222,7 +223,7 @@ private final class SnapshotStream: @unchecked Sendable {
 
 /// SHA-256 of pieces in their order, on its own thread.
 private final class SnapshotDigest: @unchecked Sendable {
-    /// The most pieces that wait for it.
+    /// The maximum number of pieces that wait to be hashed.
     private static let waitingMax = 128
     private let queue = DispatchQueue(label: "snapshot-digest")
     private let room = DispatchSemaphore(value: waitingMax)

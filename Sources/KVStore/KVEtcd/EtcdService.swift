@@ -31,13 +31,14 @@ package struct EtcdConfiguration: Sendable {
     package var snapshotStall = TimeAmount.seconds(30)
     /// The directory for parts of a snapshot that a slow client has not taken yet; nil: the data directory.
     package var snapshotDirectory: String?
-    /// The most comparisons, or operations of one branch, of a transaction; a nested one has the rest.
+    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction gets the
+    /// remainder.
     package var operationsMax = EtcdConfiguration.operationsMax
     package static let operationsMax = 128
     /// Larger requests that write are refused.
     package var requestBytesMax = EtcdConfiguration.requestBytesMax
     package static let requestBytesMax = 3 << 19
-    /// The most calls of one connection at a time.
+    /// The maximum number of concurrent calls on one connection.
     package var streamsMax = EtcdConfiguration.streamsMax
     package static let streamsMax = 10_000
     /// Larger messages are refused by the connection.
@@ -62,7 +63,7 @@ package final class EtcdService: GRPCService {
     private let isWitness: Bool
     private let hasSentOn = Atomic<Bool>(false)
 
-    /// `metrics`: counts the calls.
+    /// The calls are counted in `metrics`.
     package init(
         _ replica: Replica, _ configuration: EtcdConfiguration, metrics: MetricsRegistry = MetricsRegistry()
     ) {
@@ -158,7 +159,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// There are no users: calls that only read get an empty answer, calls that change something are refused.
+    /// Serves etcd's Auth service. There are no users, so reads get an empty answer and changes are refused.
     private func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "AuthStatus", "AuthDisable", "UserList", "RoleList": unary(call, nothing)

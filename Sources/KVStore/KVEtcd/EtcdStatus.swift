@@ -91,7 +91,7 @@ enum EtcdStatus {
 
     static func unknownMethod(_ path: String) -> GRPCStatus { GRPCStatus(.unimplemented, "unknown method \(path)") }
 
-    /// The form in which etcd's locks and elections pass on a refusal by the store: with its text, without its code.
+    /// The error with its message but without its code, as etcd's locks and elections pass on errors of the store.
     static func withoutCode(_ status: GRPCStatus) -> GRPCStatus { GRPCStatus(.unknown, status.message) }
 
     static func status(_ error: ProposeError) -> GRPCStatus {

@@ -24,7 +24,7 @@ struct EtcdWeb: Sendable {
 
     func answer(_ request: PlainRequest) { answer(method: request.method, target: request.target, request.answer) }
 
-    /// `target`: path and query as received.
+    /// Answers a plain HTTP request. `target` is its path and query as received.
     private func answer(method: String, target: String, _ done: @escaping @Sendable (PlainAnswer) -> Void) {
         guard ["GET", "HEAD"].contains(method) else {
             return done(PlainAnswer(status: 405, body: "Method Not Allowed\n"))
@@ -87,8 +87,8 @@ struct EtcdWeb: Sendable {
         }
     }
 
-    /// nil when a read would be answered, otherwise the reason. A witness answers no reads: it tells whether it has a
-    /// leader.
+    /// Checks whether a read would succeed, and calls `done` with nil or the reason why not. A witness serves no reads,
+    /// so it reports whether it has a leader.
     private func read(isLocal: Bool, _ done: @escaping @Sendable (String?) -> Void) {
         guard !isLocal else { return replica.ping { error in done(error.map { EtcdStatus.status($0).message }) } }
         let status = replica.status

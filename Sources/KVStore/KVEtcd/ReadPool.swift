@@ -10,7 +10,7 @@ import Synchronization
 enum ReadPool {
     /// A read that visits no more records than this runs on the caller's thread.
     static let lightMax = 1000
-    /// So many bytes cost about as much as one record.
+    /// The number of bytes that cost about as much as one record.
     static let recordBytes = 4096
     private static let threadCount = 2
     private static let waitingMax = 256

@@ -85,11 +85,11 @@ package struct GatewayRoute: Sendable {
 }
 
 extension GatewayRoute {
-    /// The most messages in the body of a stream.
+    /// The maximum number of messages in the body of a stream.
     static let messagesMax = 1000
 
-    /// The messages in a body. An empty one stands for an empty message. Calls with one message ignore what follows it,
-    /// as etcd does.
+    /// The messages in a body. An empty body counts as one empty message. Unary calls ignore everything after the first
+    /// message, as etcd does.
     package func messages(_ body: [UInt8]) throws(GatewayRefusal) -> [[UInt8]] {
         var messages: [[UInt8]] = []
         var rest = body[...]

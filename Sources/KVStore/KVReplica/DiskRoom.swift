@@ -40,7 +40,8 @@ package struct DiskRoom: Sendable {
         return min(Self.bytesMinDefault, space.totalBytes / Self.partDefault)
     }
 
-    /// `reusableBytes`: free space within the database. Returns whether `isLow` changed.
+    /// Records a measurement and returns whether `isLow` changed. `reusableBytes` is the free space inside the
+    /// database.
     package mutating func note(_ space: DiskSpace, reusableBytes: Int) -> Bool {
         let mark = bytesMin(of: space)
         let (room, isMuch) = space.freeBytes.addingReportingOverflow(min(max(0, reusableBytes), mark / 2))

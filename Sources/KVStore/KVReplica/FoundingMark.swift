@@ -13,7 +13,7 @@ package struct FoundingMark: Hashable, Sendable {
     package private(set) var hasBegun = false
     /// Whether the other members have refused this member, because the cluster has data and this member has none.
     package private(set) var isRefused = false
-    /// Empty for a member that joined a cluster founded by programs without these IDs.
+    /// The directories of the founding members. Empty if this member joined a cluster whose founders had no such IDs.
     package private(set) var founders: Founders = [:]
 
     /// The mark of a directory that is used for the first time.

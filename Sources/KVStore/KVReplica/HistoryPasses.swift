@@ -13,7 +13,7 @@ package struct HistoryPiece: Sendable {
 /// Pieces of history in memory.
 package struct HistoryPasses: Sendable {
     package static let bytesMax = 32 << 20
-    /// The most ranges whose deliveries are remembered with a piece.
+    /// The maximum number of ranges whose deliveries are cached with a piece.
     package static let rangesMax = 8
 
     private struct Pass {

@@ -27,7 +27,7 @@ package final class LogWriter: Sendable {
     private let failed: @Sendable (DiskError) -> Void
     private let isAbandoned = Atomic<Bool>(false)
 
-    /// `state`: nil while it is being read; then `use` provides it.
+    /// `state` is nil while the database is being read; `use` provides it later.
     package init(
         log: LogStore, state: StateStore?, syncs: DurationHistogram,
         saved: @escaping @Sendable (SaveID, Int, Double) -> Void,
@@ -77,8 +77,8 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// `isAbandoned`: queued saves are dropped, as in a crash. Does not wait for a full or hanging disk: its saves were
-    /// not acknowledged. Returns whether the thread has ended.
+    /// Stops the thread and returns whether it has ended. With `isAbandoned`, queued saves are dropped, as in a crash.
+    /// It does not wait for a full or hanging disk, whose saves were not acknowledged.
     package func end(isAbandoned: Bool) -> Bool {
         self.isAbandoned.store(isAbandoned, ordering: .relaxed)
         if thread.end(within: ReplicaLoop.endSeconds) { return true }

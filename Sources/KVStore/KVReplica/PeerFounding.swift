@@ -39,7 +39,7 @@ struct PeerFounding: Hashable {
 /// The answer.
 enum PeerFoundingAnswer: Hashable {
     case answer(FoundingAnswer)
-    /// It has data of another cluster than the one that the asking member would found.
+    /// The answering member has data of another cluster than the one that the asking member would found.
     case otherCluster(UInt64)
 
     func encode() -> [UInt8] {

@@ -11,7 +11,7 @@ enum PeerProtocol {
     static let frameBytesMax = 64 << 20
     /// Size limit of the first frame, which arrives before the peer is identified.
     static let helloBytesMax = 64
-    /// Bytes that the socket has not accepted yet; above, messages to this peer are dropped.
+    /// The limit on the bytes that the socket has not accepted yet. Above it, messages to this peer are dropped.
     static let queueBytesMax = 64 << 20
 }
 

@@ -106,8 +106,8 @@ final class PeerLink: @unchecked Sendable {
         eventLoop.scheduleTask(in: .milliseconds(wait)) { [self] in dial() }
     }
 
-    /// The other side ended the connection: dialling again tells whether its process still lives. If it ended soon, the
-    /// other side refused it.
+    /// Handles a connection that the other side closed. Dialling again shows whether its process still lives. If the
+    /// connection was short-lived, the other side refused it.
     private func ended(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
         channel = nil
@@ -154,7 +154,7 @@ final class PeerLink: @unchecked Sendable {
         return failed.errnoCode == ECONNREFUSED || failed.errnoCode == ECONNRESET
     }
 
-    /// False when it was dropped.
+    /// Queues a message. Returns false if it was dropped.
     func write(_ message: PeerMessage) -> Bool {
         guard let channel, channel.isWritable else {
             tally.sentFailures.wrappingAdd(1, ordering: .relaxed)

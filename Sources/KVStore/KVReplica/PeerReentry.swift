@@ -46,7 +46,7 @@ package struct PeerReentry: Hashable {
 
 /// The answer.
 package enum PeerReentryAnswer: Hashable, Sendable {
-    /// It is now a learner under this ID, and replaces the earlier member once it votes.
+    /// The asking member is now a learner under this ID, and replaces its earlier self once it votes.
     case taken(PeerID)
     /// The reason, in words for the operator.
     case refused(String)

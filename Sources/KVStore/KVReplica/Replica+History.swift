@@ -146,8 +146,8 @@ extension Replica {
 
     private struct ReadFailure: Error {}
 
-    /// The next piece, from earlier reads or from disk; nil: not written yet. Fails when the disk fails, or the watch
-    /// is gone.
+    /// The next piece of history, from the cache or from disk; nil if it is not written yet. Fails if the disk fails or
+    /// the watch is gone.
     private func read(
         _ id: WatchID, _ range: KeyRange, after: Revision, through: Revision
     ) async -> Result<HistoryPiece?, ReadFailure> {

@@ -50,7 +50,8 @@ extension Replica {
         await published()
     }
 
-    /// Transfers leadership and returns when another peer leads. nil: to the voter with the longest log.
+    /// Transfers leadership to `peer` or, if that is nil, to the voter with the longest log. Returns when the new
+    /// leader is known.
     package func transferLeadership(to peer: PeerID?) async throws(ProposeError) {
         let old = status.leader
         try await fulfil(.transfer(peer)) { loop in

@@ -6,7 +6,7 @@ import Raft
 import Synchronization
 
 extension Replica {
-    /// `peer`: the member's earlier ID, or its ID by the flags.
+    /// Adds a member again that has lost its data. `peer` is its earlier ID, or the ID that its flags give.
     func readmit(_ peer: PeerID) async -> PeerReentryAnswer {
         guard readmitting.withLock({ $0.insert(peer).inserted }) else { return .refused("it is being added already") }
         defer { readmitting.withLock { _ = $0.remove(peer) } }

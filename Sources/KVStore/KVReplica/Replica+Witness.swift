@@ -6,8 +6,8 @@ import NIOCore
 import Raft
 
 extension Replica {
-    /// How another running member's witness differs, in words. nil: no member contradicts, there is a leader, or this
-    /// member was ever part of a cluster: then the flags of the other one are wrong.
+    /// Describes how another running member's witness setting differs from this one's. Returns nil if none differs, if
+    /// there is a leader, or if this member was ever part of a cluster: then the other member's flags are wrong.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         guard status.leader == nil, status.appliedIndex == .zero, !configuration.joins else { return nil }
         var changed = configuration

@@ -259,7 +259,7 @@ package final class Replica: Sendable {
     /// The values of `status` that every answer to a client contains, without a copy of the rest.
     package var standing: (term: Term, revision: Revision) { loop.status.withLock { ($0.term, $0.revision) } }
 
-    /// Its state is quarantined: it differs from the majority's and must not be served.
+    /// Whether the state is quarantined: it differs from the majority's and must not be served.
     package var isQuarantined: Bool { loop.status.withLock { $0.isQuarantined } }
 
     /// Equals `status.hasJoined`, without copying the whole status.

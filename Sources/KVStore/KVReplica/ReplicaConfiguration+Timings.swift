@@ -11,8 +11,8 @@ extension ReplicaConfiguration {
     /// A follower misses at least this many heartbeats before it campaigns.
     private static let heartbeatsMin = 3
 
-    /// A leader sends heartbeats at this interval. Followers that hear none for the election time-out, and up to twice
-    /// as long, elect another leader. nil: the value follows from the other one.
+    /// Sets the heartbeat interval and the election timeout. Followers that hear no heartbeat for one to two timeouts
+    /// elect another leader. A nil value is derived from the other one.
     package mutating func useTimings(
         heartbeatMilliseconds: Int?, electionMilliseconds: Int?
     ) throws(ConfigurationError) {

@@ -54,7 +54,8 @@ package struct ReplicaConfiguration: Sendable {
     package var configuredClusterID: UInt64
     /// The members of a new cluster, this one included. Ignored when the data directory already has a log.
     package var initialPeers: [PeerAddress]
-    /// Which of them is the witness; must be the same on every member, and is part of the cluster's ID.
+    /// The initial peer that is the witness, if any. It must be the same on every member, and is part of the cluster's
+    /// ID.
     package var witness: PeerID?
     /// Whether this peer joins an existing cluster. It then waits until a leader adds it, and `initialPeers` lists the
     /// members that may contact it.
@@ -70,7 +71,7 @@ package struct ReplicaConfiguration: Sendable {
     package var holdMilliseconds = ReplicaLimits().holdMilliseconds
     package var proposalBytesMax = ReplicaLimits().proposalBytesMax
     package var pendingProposalsMax = ReplicaLimits().pendingMax
-    /// While the current state is larger, writes that make it grow are refused.
+    /// The size limit of the current state. Above it, writes that make the state grow are refused.
     package var stateBytesMax = ReplicaLimits().stateBytesMax
     /// The free space below which the disk counts as nearly full. 0 selects a twentieth of the file system, at most 256
     /// MiB; a negative value disables the check.
@@ -99,7 +100,7 @@ package struct ReplicaConfiguration: Sendable {
     package var fatal: @Sendable (String) -> Void = { _ in exit(1) }
     /// Called once on the replica's thread, before this member votes in a cluster that it founds with others.
     package var willFound: @Sendable () throws -> Void = {}
-    /// Called before `fatal`: this member has no data, and its cluster has.
+    /// Called before `fatal` if this member has no data although its cluster has.
     package var wasRefused: @Sendable () -> Void = {}
 
     package init(

@@ -12,7 +12,7 @@ package final class DurationHistogram: Sendable {
         package var count: UInt64 = 0
     }
 
-    /// Seconds, ascending.
+    /// The bucket bounds in seconds, ascending.
     package let bounds: [Double]
     private let state: Mutex<Counts>
 

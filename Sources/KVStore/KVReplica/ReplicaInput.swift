@@ -14,12 +14,12 @@ enum ReplicaInput: Sendable {
     case read(@Sendable (ReplicaFailure?) -> Void)
     /// Asks only for an answer.
     case ping(@Sendable (ReplicaFailure?) -> Void)
-    /// `fromDisk`: called instead when memory no longer reaches back to the revision.
+    /// Starts a watch. `fromDisk` is called instead if memory no longer reaches back to the revision.
     case watch(
         WatchID, KeyRange, after: Revision?, @Sendable (WatchDelivery) -> Void, fromDisk: (@Sendable () -> Void)?)
     case cancel(WatchID)
     case observe(@Sendable (ActingRole) -> Void)
-    /// Any rare operation. nil: the replica has ended.
+    /// Runs any rare operation on the loop. The closure gets nil if the replica has stopped.
     case run(@Sendable (ReplicaLoop?) -> Void)
 
     /// True for requests that can pile up, and so count for the limit.

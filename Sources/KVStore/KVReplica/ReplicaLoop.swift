@@ -72,7 +72,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var isLookingAtRoom = false
     /// Rounds of the loop that take longer are counted, as all callers wait for them.
     private static let slowMilliseconds: Int64 = 100
-    /// How long the end waits for each of the disk's threads.
+    /// How long a shutdown waits for each of the disk's threads.
     static let endSeconds = 2
 
     init(_ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ mailbox: Mailbox) throws {
@@ -198,7 +198,7 @@ final class ReplicaLoop: @unchecked Sendable {
 
     func wake() { eventLoop.execute { [self] in drain() } }
 
-    /// Known to callers on other threads: the mailbox is closed.
+    /// Whether the replica has stopped, for callers on other threads: its mailbox is closed.
     var isEndedOutside: Bool { mailbox.isClosed }
 
     /// Starts the timer. It fires for every tick only while a timeout depends on that; the core replays skipped ticks.

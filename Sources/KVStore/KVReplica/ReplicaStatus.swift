@@ -7,7 +7,7 @@ import Raft
 package enum ProposeError: Error, Sendable, Hashable {
     /// Nothing was proposed, or certainly nothing will be committed: the caller may try again.
     case noLeader
-    /// It may or may not be applied, now or later.
+    /// The proposal may or may not be applied, now or later.
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
@@ -28,11 +28,11 @@ package struct ReplicaMember: Hashable, Sendable {
     package var port: Int
     package var role: Role
     package var isLeader: Bool
-    /// Its addresses for clients, as it reported them.
+    /// The member's addresses for clients, as it reported them.
     package var clientURLs: [String]
-    /// It was added as a permanent learner.
+    /// Whether the member was added as a permanent learner.
     package var staysLearner: Bool
-    /// It votes and stores no keys.
+    /// Whether the member is a witness, which votes but stores no keys.
     package var isWitness: Bool
     package init(
         id: PeerID, name: String, host: String, port: Int, role: Role, isLeader: Bool, clientURLs: [String] = [],
@@ -65,14 +65,15 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
-    /// It lags behind the leader's commit index by more than a limit.
+    /// Whether this replica lags behind the leader's commit index by more than a limit.
     package var isBehind = false
     /// The members with a wrong state, as far as this member knows.
     package var stateTroubles = StateTroubles()
     /// This replica's state is quarantined: it differs from the majority's, and the leader's is being fetched.
     package var isQuarantined: Bool { stateTroubles.wrong.contains(id) }
     package var members: [ReplicaMember] = []
-    /// It is a member and has the cluster's state, present or earlier. False: it has nothing to serve.
+    /// Whether this replica is a member and has a current or earlier state of the cluster. If not, it has nothing to
+    /// serve.
     package var hasJoined = false
     package var keyCount = 0
     package var stateBytes = 0

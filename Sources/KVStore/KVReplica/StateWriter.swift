@@ -22,7 +22,7 @@ final class StateWriter: @unchecked Sendable {
     private let checkpointMilliseconds: Int64
     private let store: StateStore
     private let eventLoop: any EventLoop
-    /// Its batches take long, and no caller waits for them.
+    /// The writing thread. It has a low priority, because its batches take long and no caller waits for them.
     private let thread = WorkerThread("state", niceness: 5)
     private let syncs: DurationHistogram
     private let durable: @Sendable (LogIndex) -> Void
@@ -36,7 +36,7 @@ final class StateWriter: @unchecked Sendable {
     private var logBytesAtCheckpoint = 0
     private(set) var times: RevisionTimes
 
-    /// `revision`: the one that the store has.
+    /// `revision` is the one that the store has.
     init(
         _ store: StateStore, at revision: Revision, _ eventLoop: any EventLoop, checkpointMilliseconds: Int64,
         syncs: DurationHistogram,

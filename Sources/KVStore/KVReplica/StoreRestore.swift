@@ -64,7 +64,7 @@ package struct StoppedStore: Sendable {
     package var clusters: [UInt64] {
         (identity?.supersedes ?? []) + [identity?.cluster ?? disk.state.copiedMembers()?.cluster].compactMap { $0 }
     }
-    /// It stores no keys: nothing can be recovered from it.
+    /// Whether this is the store of a witness, which has no keys to recover.
     package var isWitness: Bool { identity?.isWitness ?? false }
     /// Leaves enough room for later revisions.
     private static let revisionMax: Int64 = 1 << 62

@@ -13,8 +13,8 @@ final class WorkerThread: Sendable {
     private let wakeups: Semaphore
     private let ended: Semaphore
 
-    /// `name`: shown by the system's tools; at most 15 bytes. `niceness`: as in Linux; threads with a lower one get the
-    /// CPU first.
+    /// Starts a thread. `name` appears in the system's tools and has at most 15 bytes. Threads with a lower `niceness`
+    /// get the CPU first.
     init(_ name: String, niceness: Int32 = 0) {
         wakeups = Semaphore()
         ended = Semaphore()

@@ -43,7 +43,7 @@ package struct APIServerConfiguration: Sendable {
     package var webhookTimeMax = Duration.seconds(34)
     /// A separate executor for Lease renewals; nil to use the same one as other writes.
     package var urgent: (any TaskExecutor)?
-    /// Reaches kubelets for logs, exec, attach; nil: those answer 503.
+    /// Reaches kubelets for logs, exec and attach. If nil, those requests get 503.
     package var kubelet: KubeletAccess?
     /// Returns the endpoint of the master with this name, for the logs of its components; nil if there is no such
     /// master.

@@ -31,7 +31,7 @@ package struct MasterPageRequest: Sendable {
         server.policy.access.authorize(attributes(resource, namespace, name), reader: objects).outcome == .allowed
     }
 
-    /// Throws the API's refusal when the user may not.
+    /// Throws the API's usual error if the user is not authorized.
     package func require(
         _ resource: GroupVersionResource, namespace: String, name: String
     ) throws(StatusError) {

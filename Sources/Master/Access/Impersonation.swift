@@ -8,7 +8,8 @@ package struct Impersonation: Sendable {
     private static let group = "authentication.k8s.io"
     private static let extraPrefix = "impersonate-extra-"
 
-    /// `request`: what the caller wants to do as the other user; nil: only the older verb `impersonate` counts.
+    /// The user that the caller impersonates, if it may. `request` is the action to perform as that user; without it,
+    /// only the older verb `impersonate` counts.
     func user(
         _ caller: UserInfo, _ headers: [(name: String, value: String)], for request: RequestAttributes? = nil,
         reader: any ObjectReader

@@ -4,7 +4,7 @@ import Objects
 
 struct ConfigMapKind: StoredKind {
     init() {}
-    /// Bytes of all values.
+    /// The limit on the total size of the values.
     static let bytesMax = 1 << 20
 
     func check(_ object: JSON, _ issues: inout Issues) {

@@ -36,7 +36,8 @@ final class ClusterRecordKeeper: Sendable {
 
     func stop() { task.withLock { $0?.cancel() } }
 
-    /// Once a leader is known, so are the members.
+    /// Writes the cluster's members to the record if they have changed. Waits for a leader, since only then are they
+    /// known.
     private func keep() throws {
         let status = replica.status
         guard status.leader != nil, status.hasJoined, !status.isBehind else { return }

@@ -102,7 +102,7 @@ struct MasterService: HTTPService {
         return status
     }
 
-    /// Why nothing can be shown yet.
+    /// The reason why this master cannot serve yet; nil if it can.
     private var missing: String? {
         if !replica.hasJoined {
             return "it has not received the cluster's state yet, or was removed from the cluster"

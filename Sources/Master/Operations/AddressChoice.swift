@@ -28,7 +28,7 @@ package struct AddressChoice: Sendable {
         self.routesV6 = routesV6
     }
 
-    /// An address of the other machine's family, else of `family`. nil: no address is certainly reachable.
+    /// This machine's address in the family of `other`, or else in `family`; nil if no address is certainly reachable.
     package func address(towards other: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
         let family = other?.family ?? family
         let usable = usable(family)

@@ -6,7 +6,7 @@ package struct BackupName: Hashable, Sendable {
     package static let store = "store.db"
     package var file: String
 
-    /// `time`: 2026-01-31T13:00:00Z.
+    /// `time` has the form 2026-01-31T13:00:00Z.
     package init(_ time: String) { file = "tern-\(time.filter { $0 != ":" && $0 != "-" }).tar.gz" }
 
     /// When the newest of these backups was begun, in seconds since 1970.

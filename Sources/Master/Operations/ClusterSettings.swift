@@ -13,8 +13,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var dnsAddress = "10.96.0.10"
     package var clusterDomain = "cluster.local"
     package var podNetwork = "10.244.0.0/16"
-    /// The prefix length of a node's pod range. This default is for IPv4-only clusters; others have one for each
-    /// family.
+    /// The prefix length of a node's pod range in an IPv4-only cluster. Other clusters use the next two fields.
     package var nodePrefix = "24"
     package var nodePrefixV4 = "24"
     package var nodePrefixV6 = "64"
@@ -25,7 +24,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var proxy = "true"
     package var seccompDefault = "false"
     package var podProcessesMax = "-1"
-    /// Lists with commas, and an address; empty: as usual.
+    /// The service account settings: comma-separated lists and a URL. Empty values select the defaults.
     package var serviceAccountIssuer = ""
     package var apiAudiences = ""
     package var jwksURI = ""
@@ -55,7 +54,7 @@ package struct ClusterSettings: Hashable, Sendable {
 
     /// The flags without a value: `--name` or `--no-name`.
     private static let switches: Set<String> = ["network-policy", "proxy", "seccomp-default"]
-    /// Those that need not be the same on all workers.
+    /// The flags that need not be the same on all workers.
     private static let recommendedNames: Set<String> = ["seccomp-default", "pod-max-pids"]
 
     /// Members that a master of another version does not send get their defaults.
@@ -76,7 +75,8 @@ package struct ClusterSettings: Hashable, Sendable {
     /// Flags of `tern worker` that differ from the defaults.
     package var workerFlags: [String] { workerFlags(without: []) }
 
-    /// `own`: names of flags that a worker has from its operator; they replace what the cluster only recommends.
+    /// The flags for a worker. `own` names the flags that its operator set, which override the cluster's
+    /// recommendations.
     package func workerFlags(without own: Set<String>) -> [String] {
         let replaced = Self.recommendedNames.intersection(own)
         return flags { Self.workerNames.contains($0) && !replaced.contains($0) }

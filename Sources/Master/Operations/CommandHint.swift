@@ -3,7 +3,7 @@
 
 package enum CommandHint {
     private static let slipsMax = 2
-    /// Commands of kubeadm, k3s and docker, and what does the same here.
+    /// Commands of kubeadm, k3s and docker, with their equivalents here.
     private static let habits = [
         "reset": "tern stop", "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
         "logs": "kubectl logs, journalctl -u tern-master or -u tern-worker", "kubectl": "kubectl",

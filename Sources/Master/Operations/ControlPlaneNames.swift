@@ -14,10 +14,11 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private static let endpointMember = "controlPlaneEndpoint"
     private static let furtherMember = "certSANs"
     private static let usualPort = 6443
-    /// The most extra names. Clients reject an oversized certificate, which would lock everyone out of the API.
+    /// The maximum number of extra names. Clients reject an oversized certificate, which would lock everyone out of the
+    /// API.
     package static let furtherMax = 100
 
-    /// `host:port` of all masters together; nil: each is reached by its own address.
+    /// The shared `host:port` of all masters; nil if each is reached at its own address.
     package private(set) var endpoint: String?
     /// Names and addresses that certificates have besides.
     package private(set) var further: [String] = []

@@ -187,7 +187,7 @@ package enum Diagnosis {
 
     // MARK: - Certificates
 
-    /// `end`: seconds since 1970.
+    /// Checks the expiry of a certificate. `end` is in seconds since 1970.
     package static func certificate(_ subject: String, end: Double, now: Double, isAuthority: Bool) -> Finding {
         let days = Int((end - now) / day)
         if isAuthority {

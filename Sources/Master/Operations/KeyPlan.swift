@@ -14,7 +14,7 @@ package struct KeyPlan: Sendable {
         master.signer == wanted.signer && master.trusted == wanted.trusted
     }
 
-    /// Why a node does not follow yet; nil: it does.
+    /// The reason why a node has not adopted the key yet; nil if it has.
     package func problem(_ node: JSON) -> String? {
         let keys = NodeKeys(node)
         switch (key, wanted.stage) {
@@ -29,7 +29,7 @@ package struct KeyPlan: Sendable {
         }
     }
 
-    /// The operator's steps before `tern keys finish`. Empty: nothing is in progress.
+    /// The steps that the operator must take before `tern keys finish`; empty if no rotation is in progress.
     package var left: [String] {
         guard wanted.stage == .signing else { return [] }
         let work =

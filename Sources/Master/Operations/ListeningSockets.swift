@@ -15,7 +15,7 @@ package enum ListeningSockets {
         }
     }
 
-    /// The systemd service to which a process belongs; `groups`: what `/proc/PID/cgroup` has.
+    /// The systemd service of a process. `groups` is the content of `/proc/PID/cgroup`.
     package static func service(_ groups: String) -> String? {
         groups.split(whereSeparator: { $0.isNewline || $0 == "/" }).last { $0.hasSuffix(".service") }.map(String.init)
     }

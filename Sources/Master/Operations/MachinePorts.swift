@@ -60,7 +60,7 @@ package struct MachinePorts: Hashable, Sendable {
             remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).opening(firewall))
     }
 
-    /// `silent`: the pod ranges of the workers that do not answer through the tunnel.
+    /// The finding about the overlay. `silent` has the pod ranges of the workers that do not answer through the tunnel.
     package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
         guard !silent.isEmpty else { return Finding("overlay") }
         let names = silent.prefix(Diagnosis.namesMax).map(\.description).joined(separator: ", ")

@@ -7,7 +7,7 @@ package enum MasterTicket {
     package static let secondsDefault: Int64 = 2 * 3600
     package static let member = "identity"
 
-    /// Why a token for masters may not live as long as this; 0: forever.
+    /// The reason why a token for masters may not have this lifetime, where 0 means for ever; nil if it may.
     package static func problem(seconds: Int64) -> String? {
         seconds > 0
             ? nil

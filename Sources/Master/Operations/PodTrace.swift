@@ -6,7 +6,7 @@ import API
 package struct PodTrace: Sendable {
     package struct Step: Sendable, Hashable {
         package var part: String
-        /// Seconds since 1970.
+        /// The time of the step in seconds since 1970.
         package var at: Double
         package var seconds: Double?
         package var text: String

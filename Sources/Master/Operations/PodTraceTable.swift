@@ -4,7 +4,7 @@ import API
 package enum PodTraceTable {
     private static let columns = ["STEP", "AFTER", "TOOK", "DETAILS"]
 
-    /// `tree`: what `PodTrace.tree` made, on a master that may be newer or older.
+    /// Formats the output of `PodTrace.tree`, which may come from a newer or older master.
     package static func lines(_ tree: JSON) -> [String] {
         let steps = tree["steps"]?.elements ?? []
         let begin = steps.first?["at"]?.double ?? 0

@@ -12,7 +12,7 @@ package struct PodTrouble: Sendable {
     private let node: JSON?
     private let now: Double
 
-    /// `events`: those about the pod; `node`: the one that it is on, nil when that is not known.
+    /// `events` are those about the pod. `node` is the pod's Node, or nil if it is unknown.
     package init(pod: JSON, events: [JSON] = [], node: JSON? = nil, now: Double) {
         self.pod = pod
         self.node = node

@@ -9,7 +9,8 @@ package struct RevivalPlan: Sendable {
         package var owners: [JSON]
         package var note: String?
 
-        /// `renewed`: the new uids of restored objects by their former ones. Owners that were not created are left out.
+        /// The object to create. `renewed` maps the former uids of restored objects to their new ones. References to
+        /// owners that do not exist are left out.
         package func object(_ renewed: [String: String], present: Set<String>) -> JSON {
             var object = past.fresh
             let owners = owners.compactMap { owner -> JSON? in
@@ -34,7 +35,7 @@ package struct RevivalPlan: Sendable {
     /// The uids of the objects that exist now.
     package let present: Set<String>
 
-    /// `present`: the uids of the objects that exist now, by their keys.
+    /// `present` has the uids of the objects that exist now, by key.
     package init(_ wanted: [PastObject], present: [String: String]) {
         self.present = Set(present.values)
         var uids = Set(wanted.map(\.tree.uid)).union(present.values)

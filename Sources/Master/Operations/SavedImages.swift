@@ -12,8 +12,8 @@ package enum SavedImages {
         return known.first { begin.starts(with: $0.magic) }.map { ($0.command, $0.source) }
     }
 
-    /// The names that the runtime will give to the images. `index`: the file index.json of an OCI layout, which counts
-    /// before `manifest`, Docker's manifest.json. A mere tag is no name.
+    /// The names that the runtime will give to the images. `index` is the index.json of an OCI layout, and takes
+    /// precedence over `manifest`, Docker's manifest.json. A bare tag is not a name.
     package static func names(index: JSON?, manifest: JSON?) -> [String] {
         guard let index else {
             return (manifest?.elements ?? []).flatMap { $0["RepoTags"]?.elements ?? [] }.compactMap(\.string)
@@ -26,7 +26,7 @@ package enum SavedImages {
         }
     }
 
-    /// The name by which pods find an image: with registry and tag. nil: it is no name of an image.
+    /// The name under which pods find an image, with registry and tag; nil if `name` is not a valid reference.
     package static func full(_ name: String) -> String? {
         guard let known = ImageReference(name) else { return nil }
         let tag = known.effectiveTag

@@ -54,7 +54,7 @@ struct SettingsFile: Hashable, Sendable {
         return start
     }
 
-    /// Reads to the `=`. nil: the line is a comment or has none; the position is at its end then.
+    /// Reads a name up to the `=`. For a comment or a line without `=`, moves to the end of the line and returns nil.
     private func readName(_ position: inout Int) -> String? {
         let start = position
         let isComment = start < bytes.count && [UInt8(ascii: "#"), UInt8(ascii: ";")].contains(bytes[start])

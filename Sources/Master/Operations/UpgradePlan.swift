@@ -12,7 +12,7 @@ package struct MemberVersion: Hashable, Sendable {
     package var version: ProgramVersion?
     /// The member's build; nil if it does not answer or reports no commit.
     package var build: ProgramBuild?
-    /// The member could not be asked for its commit: its version alone tells whether it is done.
+    /// Whether the member could not be asked for its commit. Its version alone then decides whether it is upgraded.
     package var isSilent = false
     package var isLeader: Bool
 

@@ -34,7 +34,8 @@ package struct UserContext: Sendable {
     /// Settings of the user and the cluster that are there and not read here.
     package private(set) var unread: [String] = []
 
-    /// `files`: each with its folder, from which relative paths in it count. `name`: the context; nil: the current one.
+    /// Reads the context `name`, or the current one, from kubeconfigs. Relative paths in each file are resolved against
+    /// its `folder`.
     package init(files: [(folder: String, content: JSON)], context name: String? = nil) throws(UserContextError) {
         let chosen = name ?? files.lazy.compactMap { $0.content["current-context"]?.string }.first { !$0.isEmpty }
         guard let chosen else {

@@ -16,7 +16,7 @@ enum ClusterChange {
     case namespaceLabels
     /// A claim, a volume or a storage class.
     case storage
-    /// Devices, their classes, or a claim; nil: devices may be free for all pods.
+    /// A change of devices, their classes or one claim. Without a claim, devices may have become free for any pod.
     case devices(claim: String?)
 
     func helps(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {

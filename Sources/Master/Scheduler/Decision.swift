@@ -4,7 +4,7 @@
 /// The decision about a pod.
 package enum Decision: Sendable, Hashable {
     case bind(node: String)
-    /// No node takes it; `message` is what the pod's condition and event say.
+    /// The pod fits no node. `message` goes into its condition and event.
     case refuse(message: String, preemption: Preemption?)
     /// The pod cannot be decided about: something that it names is wrong.
     case fail(message: String)

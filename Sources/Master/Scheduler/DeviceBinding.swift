@@ -11,7 +11,7 @@ extension Binding {
     private static let pauseMax = Duration.milliseconds(500)
     private static let attemptsMax = 5
 
-    /// Nil when the pod may use all claims. `learn` gets each claim as it was written.
+    /// Reserves the claims for the pod, and returns nil on success. `learn` gets each claim as it was written.
     func reserve(_ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void) async -> Outcome? {
         var slow: [ClaimedDevices] = []
         for claim in claims {
@@ -100,7 +100,7 @@ extension Binding {
         }
     }
 
-    /// Nil when every device is ready for the pod.
+    /// Waits until every device is ready for the pod. Returns nil on success, and otherwise the problem.
     private func awaitConditions(_ claims: [ClaimedDevices]) async -> String? {
         let end = ContinuousClock.now + Self.devicesWithin
         var pause = Duration.milliseconds(20)

@@ -11,7 +11,7 @@ package struct SchedulerOptions: Sendable {
     package var identity: String
     /// Pods with this `spec.schedulerName` are scheduled.
     package var name = "default-scheduler"
-    /// The most concurrent writes of bindings and failure conditions.
+    /// The maximum number of concurrent writes of bindings and failure conditions.
     package var writesMax = 128
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
@@ -245,7 +245,7 @@ package final class SchedulerLoop: Sendable {
 }
 
 extension SchedulerLoop {
-    /// Remembers since when a pod waits for a node, and tells when it has one.
+    /// Records when a pod starts waiting for a node, and reports the wait when it gets one.
     private func note(_ change: InformerChange<SchedulingPod>) {
         let name = options.name
         switch change {

@@ -117,7 +117,7 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
-    /// When `next` may give something again, nil when only a change can help.
+    /// The time at which `next` may return a pod again; nil if only a change can make one ready.
     package mutating func deadline() -> Int64? {
         if !turns.isEmpty { return 0 }
         while let first = alarms.first {

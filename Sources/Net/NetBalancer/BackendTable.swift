@@ -61,21 +61,21 @@ package struct BackendTable: Sendable {
         /// one.
         var ended = 0
         var isCutOff = false
-        /// It has lost its connections since it failed.
+        /// Whether the backend has lost its connections since it failed.
         var isAbandoned = false
-        /// Failed probes since it refused a connection; nil: it has not.
+        /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
         var probesSinceRefusal: Int?
 
         var isLeaving: Bool { probesSinceRefusal.map { $0 < BackendTable.leavingProbes } ?? false }
 
-        /// It is not failed, and passed its last probe.
+        /// Whether the backend has not failed and passed its last probe.
         var isFine: Bool { state != .failed && failures == 0 }
     }
     private var rows: [Backend: Row] = [:]
     private var turn = 0
     private let probeFailuresMax: Int
 
-    /// `probeFailuresMax`: failed probes in a row after which a backend counts as failed.
+    /// `probeFailuresMax` is the number of consecutive failed probes after which a backend counts as failed.
     package init(_ backends: [Backend], probeFailuresMax: Int = 2) {
         self.probeFailuresMax = probeFailuresMax
         replace(backends)
@@ -131,8 +131,8 @@ package struct BackendTable: Sendable {
         rows[backend]?.ended += 1
     }
 
-    /// The backend refused a connection: it gets no new ones, and keeps those that it has for now. Returns whether this
-    /// is the first refusal since it last answered.
+    /// Records that a backend refused a connection. It gets no new ones, but keeps its existing ones for now. Returns
+    /// whether this is the first refusal since it last answered.
     @discardableResult package mutating func refused(_ backend: Backend) -> Bool {
         let isFirst = rows[backend]?.probesSinceRefusal == nil
         rows[backend]?.state = .failed

@@ -114,7 +114,7 @@ extension Balancer {
         }
     }
 
-    /// A refusal arrives as soon as the network allows.
+    /// The time to wait for a refused connection, which takes only one round trip.
     private static var refusalTimeout: TimeAmount { .milliseconds(50) }
 
     static func isRefusal(_ error: any Error) -> Bool {

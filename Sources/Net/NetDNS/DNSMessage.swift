@@ -94,7 +94,7 @@ package struct DNSQuery: Hashable, Sendable {
     /// The client checks signatures itself (CD).
     package var checkingDisabled: Bool
     package var question: DNSQuestion
-    /// The question's name as received: clients compare its case with what they sent.
+    /// The question's name as received, because clients compare its case with that of their query.
     var nameBytes: [UInt8]
     /// The largest answer that the client accepts over UDP: 512 bytes without EDNS.
     package var udpBytesMax: Int

@@ -22,7 +22,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
     /// Memory that it takes.
     package var size: Int { bytes.count + records.count * 100 }
 
-    /// Nil when the bytes do not answer this question.
+    /// Decodes an upstream response; nil if it does not answer this question.
     package init?(decoding message: [UInt8], to question: DNSQuestion) {
         do {
             var reader = DNSReader(message)
@@ -53,7 +53,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
         }
     }
 
-    /// How long other clients may get it; 0: not at all (RFC 2308 §5 for negative answers).
+    /// How long the answer may be cached; 0 if not at all (RFC 2308 §5 for negative answers).
     package var secondsToKeep: UInt32 {
         if isTruncated { return 0 }
         if code == DNSCode.serverFailure { return Self.failureSeconds }

@@ -7,7 +7,7 @@ import NIOHTTP2
 /// The calls of one connection that wait for a stream.
 final class GRPCCallQueue: ChannelInboundHandler {
     typealias InboundIn = HTTP2Frame
-    /// Opens the call's stream, and tells when that is closed or could not be opened.
+    /// Opens the call's stream. The future completes when the stream is closed or could not be opened.
     typealias Open = @Sendable (GRPCCall) -> EventLoopFuture<Void>
 
     /// The limit on concurrent streams until the server sends its own. NIOHTTP2 starts with the same value.

@@ -15,7 +15,7 @@ final class GRPCClientConnection: Sendable {
     private let queue: NIOLoopBound<GRPCCallQueue>
     private let retired = Atomic<Bool>(false)
 
-    /// Made on the connection's event loop.
+    /// Must be called on the connection's event loop.
     init(channel: any Channel, multiplexer: NIOHTTP2Handler.StreamMultiplexer, queue: GRPCCallQueue) {
         self.channel = channel
         self.multiplexer = multiplexer

@@ -35,7 +35,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         call.inputEnded()
     }
 
-    /// Takes the next message or the end; nil: nothing has come. After the end nothing follows.
+    /// Takes the next message or the final status; nil if nothing has arrived. Nothing follows the status.
     package func next() -> Answer? {
         guard let call, !waiting.isEmpty else { return nil }
         isTaking = true

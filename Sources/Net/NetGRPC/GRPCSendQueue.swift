@@ -23,9 +23,9 @@ package struct GRPCSendQueue {
     }
     private var items = CircularBuffer<Item>()
     private var sentOfFirst = 0
-    /// Bytes on the wire that still wait.
+    /// The number of bytes that are waiting to be sent.
     package private(set) var count = 0
-    /// Bytes that were ever copied: the work done.
+    /// The total number of bytes copied, as a measure of the work done.
     package private(set) var copiedBytes = 0
 
     package init() {}

@@ -31,7 +31,8 @@ package struct GRPCServerConfiguration: Sendable {
     /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
     /// hosts together twice that.
     package var connectionsMax = 10_000
-    /// Bytes of answers on one connection that wait for its client; above, new calls and large answers are refused.
+    /// The limit on the response bytes that wait for the client of one connection. Above it, new calls and large
+    /// responses are refused.
     package var waitingBytesMax = 256 << 20
     /// A finished call whose client takes nothing of the rest for this long is given up.
     package var answerStall: TimeAmount = .seconds(30)
@@ -59,7 +60,8 @@ package struct GRPCServerConfiguration: Sendable {
 
 /// Serves one `GRPCService`.
 package final class GRPCServer: Sendable {
-    /// Bytes of one connection that the socket has not taken; above, the client's requests are not read.
+    /// The limit on the bytes of one connection that the socket has not accepted. Above it, the client's requests are
+    /// not read.
     static let unsentBytesMax = 1 << 20
     /// The kernel probes an idle client: first after `idle` seconds, then every `interval` seconds, and closes the
     /// connection after `probes` probes without an answer.
@@ -167,7 +169,7 @@ package final class GRPCServer: Sendable {
         _ configuration: GRPCServerConfiguration, _ service: any GRPCService
     ) -> any ChannelHandler { GRPCServerConnection(configuration, service, nil) }
 
-    /// Refuses new connections, says GOAWAY, lets calls end for `grace`, then closes what is left.
+    /// Refuses new connections, sends GOAWAY, gives calls `grace` to end, and then closes the remaining connections.
     package func stop(grace: TimeAmount) async {
         let (listener, connections) = state.withLock { state in
             state.isStopped = true

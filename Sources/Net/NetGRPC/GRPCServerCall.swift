@@ -91,7 +91,7 @@ package final class GRPCServerCall: Sendable {
         var outcome: (@Sendable (GRPCCode) -> Void)?
     }
 
-    /// Bytes not yet taken by the socket above which `isWritable` is false.
+    /// The number of unsent bytes above which `isWritable` is false.
     package static let highWatermarkBytes = 256 << 10
 
     /// `/package.Service/Method`.

@@ -13,7 +13,7 @@ final class GRPCServerStream: GRPCCallCarrier {
     private var deadline: Scheduled<Void>?
     private var isFinished = false
     private(set) var isInputEnded = false
-    /// Bytes received while the service reads nothing: the client's window stays smaller by this.
+    /// The bytes received while the service reads nothing. The client's window stays smaller by this amount.
     private var held = 0
 
     // Kept here for the connection.

@@ -15,7 +15,7 @@ package enum GRPCCode: Int, Sendable {
 package struct GRPCStatus: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: GRPCCode
     package var message: String
-    /// False when the request certainly never reached the server (it may be repeated).
+    /// False if the request certainly never reached the server, so that it may be repeated.
     package var mayHaveRun: Bool
 
     package init(_ code: GRPCCode, _ message: String = "", mayHaveRun: Bool = true) {
@@ -30,7 +30,7 @@ package struct GRPCStatus: Error, Sendable, Equatable, CustomStringConvertible {
 /// Request or response metadata: lower-case names, in order.
 package typealias GRPCMetadata = [(String, String)]
 
-/// Where a channel dials.
+/// The address that a channel connects to.
 package enum GRPCTarget: Sendable {
     case unix(path: String)
     case tcp(host: String, port: Int, tls: ClientTLS?)
@@ -42,7 +42,7 @@ package struct GRPCChannelConfiguration: Sendable {
     /// The timeout of a unary call that has none of its own.
     package var callTimeout: TimeAmount = .seconds(10)
     package var messageBytesMax = 16 << 20
-    /// Bytes of received messages of one call that wait for their reader before reading stops.
+    /// The limit on the received bytes of one call that wait for their reader. Above it, reading stops.
     package var receiveBufferBytesMax = 1 << 20
     package var windowBytes = 1 << 20
     /// HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
@@ -51,7 +51,7 @@ package struct GRPCChannelConfiguration: Sendable {
     /// PING timeout.
     package var pingInterval: TimeAmount? = .seconds(10)
     package var pingTimeout: TimeAmount = .seconds(10)
-    /// Resolves names to addresses, made for each dial, on its loop. nil: the system's resolver.
+    /// Creates the name resolver for each dial, on the dial's event loop; nil selects the system's resolver.
     package var resolver: (@Sendable (any EventLoop) -> any Resolver & Sendable)?
 
     package init() {}

@@ -41,7 +41,7 @@ enum HTTP2 {
     static let windowMax = 0x7fff_ffff
     static let headerBlockBytesMax = 64 << 10
     static let continuationsMax = 64
-    /// Empty frames in a row that do not end their stream.
+    /// The limit on consecutive empty frames that do not end their stream.
     static let emptyFramesMax = 16
     static let limitPeriod = TimeAmount.seconds(30)
     static let resetsMax = 20_000
@@ -118,7 +118,7 @@ struct HTTP2Limit {
         since = now
     }
 
-    /// Counts one event; true: it exceeds the limit.
+    /// Counts one event and returns whether the limit is exceeded.
     mutating func isExceeded(now: @autoclosure () -> NIODeadline) -> Bool {
         count += 1
         guard count > most else { return false }

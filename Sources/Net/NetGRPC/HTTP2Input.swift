@@ -18,14 +18,14 @@ package struct HTTP2Input {
     /// The header of the next frame; nil if it is incomplete.
     var head: HTTP2FrameHead? { HTTP2FrameHead(bytes) }
 
-    /// The body of a frame with this head; nil: it is not complete.
+    /// Consumes the next frame and returns its body of `length` bytes; nil if it is incomplete.
     package mutating func body(_ length: Int) -> ByteBuffer? {
         guard bytes.readableBytes >= HTTP2FrameHead.bytes + length else { return nil }
         bytes.moveReaderIndex(forwardBy: HTTP2FrameHead.bytes)
         return bytes.readSlice(length: length)
     }
 
-    /// Removes these bytes from the front. False: more are needed; nil: the bytes differ.
+    /// Consumes the expected bytes and returns true. Returns false if more are needed, and nil if the input differs.
     mutating func take(_ expected: [UInt8]) -> Bool? {
         let count = min(expected.count, bytes.readableBytes)
         guard bytes.readableBytesView.prefix(count).elementsEqual(expected.prefix(count)) else { return nil }

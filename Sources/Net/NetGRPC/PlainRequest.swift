@@ -8,7 +8,7 @@ package struct PlainRequest: Sendable {
     package var method: String
     /// Path and query as received.
     package var target: String
-    /// The site whose page makes the request; nil: the client is no browser, or reads a page of its own.
+    /// The site whose page makes the request; nil if the client is not a browser, or the page is this server's own.
     package var origin: String?
     package var body: [UInt8]
     package var clientCertificate: ClientCertificate?
@@ -56,7 +56,7 @@ package protocol PlainResponse: Sendable {
     func begin(status: Int, contentType: String)
     func write(_ bytes: [UInt8])
     func end()
-    /// False while the client does not read what it was sent.
+    /// False while the client is not reading the data that was sent to it.
     var isWritable: Bool { get }
     /// Calls `f` once on the event loop, as soon as the answer is writable or the client is gone.
     func onWritable(_ f: @escaping @Sendable () -> Void)

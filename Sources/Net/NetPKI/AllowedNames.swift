@@ -11,7 +11,7 @@ package struct AllowedNames: Hashable, Sendable {
     /// Every certificate of the CA.
     package init() {}
 
-    /// Comma-separated lists; nil or empty: no condition. Both at once are refused, as in etcd.
+    /// Parses comma-separated lists; nil or empty allows any name. Setting both is an error, as in etcd.
     package init(commonNames: String?, hosts: String?) throws(PKIError) {
         self.commonNames = Self.list(commonNames)
         self.hosts = Self.list(hosts)

@@ -20,7 +20,8 @@ struct AuthorityLimits {
         }
     }
 
-    /// `below`: the certificates from the leaf to the one that this CA signed.
+    /// Checks this CA's path length and name constraints. `below` has the certificates from the leaf to the one that
+    /// this CA signed.
     func check(_ below: [Certificate]) throws(PKIError) {
         // Self-issued CA certificates do not count toward the path length.
         let between = below.dropFirst().count { $0.subject != $0.issuer }
@@ -83,7 +84,7 @@ private enum Match {
         return top.hasPrefix(".") ? name.hasSuffix(top) : name == top || name.hasSuffix("." + top)
     }
 
-    /// `range`: an address, then its mask.
+    /// Whether an address is in `range`, which is a network address followed by its mask.
     private static func isAddress(_ address: ArraySlice<UInt8>, in range: ArraySlice<UInt8>) -> Bool {
         guard range.count == 2 * address.count else { return false }
         let (network, mask) = (range.prefix(address.count), range.suffix(address.count))

@@ -2,7 +2,7 @@
 import NIOSSL
 
 package enum AuthorityText {
-    /// Why a PEM text contains no CA, in the words of Go's client; nil: it contains one at least.
+    /// The reason why a PEM text contains no CA, in the words of Go's client; nil if it contains at least one.
     package static func problem(_ pem: String) -> String? {
         let blocks = blocks(pem)
         if blocks.isEmpty { return "unable to load root certificates: unable to parse bytes as PEM block" }

@@ -8,7 +8,7 @@ import X509
 package struct TrustBundle: Sendable {
     /// How many intermediates a chain may have.
     package static let depthMax = 4
-    /// The refusal of a certificate outside its time.
+    /// The error for a certificate outside its validity period.
     package static let expired = PKIError.expired("x509: certificate has expired or is not yet valid")
     private let roots: [Certificate]
 

@@ -38,7 +38,8 @@ package final class ClientTLS: Sendable {
         _ = try context(alpn)
     }
 
-    /// How often the identity was replaced. Connections with another number show an older one.
+    /// The number of times that the identity was replaced. A connection made at a lower count presents an older
+    /// certificate.
     package var changes: Int { current.withLock { $0.changes } }
 
     /// New connections show this identity.

@@ -7,14 +7,14 @@ package struct PEMBlock: Sendable, Equatable {
     /// `CERTIFICATE`
     package var type: String
     package var hasHeaders: Bool
-    /// nil when the content is no base64.
+    /// The decoded content; nil if it is not base64.
     package var bytes: [UInt8]?
 
     package init(type: String, hasHeaders: Bool = false, bytes: [UInt8]?) {
         (self.type, self.hasHeaders, self.bytes) = (type, hasHeaders, bytes)
     }
 
-    /// A block without its end line is no block.
+    /// All blocks in a text. A block without its end line is ignored.
     package static func all(in text: String) -> [PEMBlock] {
         let (begin, end, dashes) = ("-----BEGIN ", "-----END ", "-----")
         var blocks: [PEMBlock] = []

@@ -23,7 +23,7 @@ package final class PeerVerdict: Sendable {
 
     /// The verified leaf; nil when none was shown or it was bad.
     package var certificate: ClientCertificate? { facts.withLock { $0.certificate } }
-    /// Why the shown certificate was refused.
+    /// The reason why the client's certificate was refused, if it was.
     package var failure: String? { facts.withLock { $0.failure } }
     /// A resumed session skips the verification callback; then the listener judges the remembered certificate itself.
     package var isJudged: Bool { facts.withLock { $0.isJudged } }

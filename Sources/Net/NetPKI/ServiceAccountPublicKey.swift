@@ -31,7 +31,7 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
             "\"kty\":\"RSA\"", "\"n\":\"\(Base64URL.encode(modulus))\",\"e\":\"\(Base64URL.encode(exponent))\"")
     }
 
-    /// `point`: both coordinates.
+    /// An elliptic-curve key. `point` is the concatenation of both coordinates.
     private init(curve: String, _ algorithm: SignatureAlgorithm, point: [UInt8], der: [UInt8]) throws(PKIError) {
         let (x, y) = (Array(point.prefix(point.count / 2)), Array(point.suffix(point.count / 2)))
         self.init(

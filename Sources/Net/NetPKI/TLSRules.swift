@@ -26,7 +26,7 @@ package struct TLSRules: Hashable, Sendable {
     /// TLS 1.2 or newer.
     package init() {}
 
-    /// nil or empty: the default.
+    /// Parses the versions and suites; nil or empty selects the default.
     package init(minimum: String?, maximum: String?, suites: String?) throws(PKIError) {
         if let minimum, !minimum.isEmpty { self.minimum = try Self.version(minimum) }
         if let maximum, !maximum.isEmpty { self.maximum = try Self.version(maximum) }
@@ -68,7 +68,7 @@ package struct TLSRules: Hashable, Sendable {
         return version
     }
 
-    /// All have forward secrecy and authenticated encryption; two have an older name as well.
+    /// The default suites, all with forward secrecy and authenticated encryption. Two also have an older name.
     private static let offered: [String: NIOTLSCipher] = [
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": .TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
         "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": .TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,

@@ -25,7 +25,7 @@ package struct VerificationKey: Sendable {
         case p521(P521.Signing.PublicKey)
     }
 
-    /// Bytes of the largest RSA modulus: the cost of a check grows with it.
+    /// The maximum size of an RSA modulus in bytes, because the cost of a check grows with it.
     static let modulusMax = 1024
 
     private let key: Key

@@ -37,8 +37,8 @@ package final class ConnectionPlaces: Sendable {
     private let localMax: Int
     private let state: Mutex<State>
 
-    /// `hosts`: the limit for all remote hosts together; one host gets at most half. `local`: the limit for this
-    /// machine.
+    /// `hosts` is the limit for all remote hosts together, of which one host gets at most half. `local` is the limit
+    /// for this machine.
     package init(hosts: Int, local: Int) {
         localMax = local
         state = Mutex(State(hosts: FairPlaces(hosts)))
@@ -48,8 +48,8 @@ package final class ConnectionPlaces: Sendable {
     /// together.
     package convenience init(_ most: Int) { self.init(hosts: 2 * most, local: most) }
 
-    /// Takes a place until the connection is closed. False: its client has none left. `report` gets the client's
-    /// address on a refusal, at most once per `reportInterval`.
+    /// Takes a slot until the connection is closed. Returns false if its client has none left; `report` then gets the
+    /// client's address, at most once per `reportInterval`.
     package func admit(_ channel: any Channel, report: (String) -> Void = { _ in }) -> Bool {
         let client = Client(remote: channel.remoteAddress, local: channel.localAddress)
         guard reserve(client) else {

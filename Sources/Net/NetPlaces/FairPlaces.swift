@@ -9,7 +9,7 @@ package struct FairPlaces: Sendable {
 
     package init(_ most: Int) { self.most = most }
 
-    /// False when the client has used its share, or no place is free.
+    /// Takes a slot. Returns false if the client has used its share, or no slot is free.
     package mutating func reserve(_ client: String) -> Bool {
         guard held[client, default: 0] < most - total else { return false }
         held[client, default: 0] += 1

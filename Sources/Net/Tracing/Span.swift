@@ -21,7 +21,7 @@ package struct Span: Sendable {
     package var parent: UInt64
     package var name: String
     package var kind: Kind
-    /// Seconds since 1970.
+    /// The start time in seconds since 1970.
     package var start: Double
     package var end: Double
     package var attributes: [(name: String, value: SpanValue)]

@@ -24,10 +24,10 @@ package struct TraceID: Hashable, Sendable {
     package var text: String { Hex.text(high) + Hex.text(low) }
 }
 
-/// The place of one span in its trace: what a request brings, and what is sent on.
+/// Identifies one span in its trace. Requests carry it in and pass it on.
 package struct TraceContext: Hashable, Sendable {
     package var trace: TraceID
-    /// Never zero.
+    /// The span's ID, which is never zero.
     package var span: UInt64
     package var isSampled: Bool
 

@@ -21,7 +21,7 @@ package struct TracerSettings: Sendable {
     package let share: Double
     package var spansMax = 8192
 
-    /// `url`: the collector. Without a path, `/v1/traces` is used.
+    /// `url` is the collector's. If it has no path, `/v1/traces` is used.
     package init(url: String, share: Double) throws(TracingError) {
         guard url.hasPrefix("http://") || url.hasPrefix("https://"), let (endpoint, path) = HTTPEndpoint.parse(url: url)
         else { throw TracingError(description: "a collector's URL is http://HOST:4318 or https://..., not \(url)") }
@@ -46,7 +46,7 @@ package final class Tracer: Sendable {
         var spans: [Span] = []
         var sent = 0
         var dropped = 0
-        /// The last answer, when it was a permanent refusal.
+        /// The status of the last response, if it was a permanent rejection.
         var refusal: Int?
     }
 
@@ -114,7 +114,7 @@ package final class Tracer: Sendable {
         }
     }
 
-    /// Sends what is left, once, and ends.
+    /// Makes one last attempt to send the queued spans, and shuts down.
     package func stop() async {
         // One batch at a time, or the next one would contain the same spans.
         let last = sender.withLock { $0 }

@@ -53,11 +53,11 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var cpuShares: Int64 = 0
     package var memoryLimitBytes: Int64 = 0
     package var oomScoreAdjust: Int64 = 0
-    /// Those that the container may use, as `0-3,8`; empty leaves them as they are.
+    /// The CPUs that the container may use, such as `0-3,8`; empty leaves them unchanged.
     package var processors = ""
     /// NUMA nodes from which it gets memory, as `0-1`; empty leaves them as they are.
     package var memoryNodes = ""
-    /// Bytes by size of the page, as `2MB`.
+    /// The huge page limits in bytes, by page size such as `2MB`.
     package var hugePages: [String: Int64] = [:]
     /// Values for files of cgroup version 2.
     package var files: [String: String] = [:]

@@ -68,7 +68,7 @@ package protocol ContainerRuntime: Sendable {
     func attach(_ id: String, _ streams: StreamOptions) async throws(RuntimeError) -> String
     func portForward(sandboxID: String, ports: [Int32]) async throws(RuntimeError) -> String
     func images() async throws(RuntimeError) -> [Image]
-    /// nil when the image is not there.
+    /// The status of an image; nil if it is not present.
     func image(_ reference: String) async throws(RuntimeError) -> Image?
     /// Returns the image's reference.
     func pullImage(

@@ -80,7 +80,7 @@ extension RuntimeVersion {
     /// runtime silently starts the container without its devices.
     package var hasNamedDevices: Bool { name != "docker" && isFrom(1, 7) }
 
-    /// True for other runtimes than containerd.
+    /// Whether this is containerd of at least this version. Always true for other runtimes.
     private func isFrom(_ major: Int, _ minor: Int) -> Bool {
         guard name == "containerd" else { return true }
         let numbers = version.drop { $0 == "v" }.split(separator: ".").prefix(2).map { Int($0) ?? 0 }

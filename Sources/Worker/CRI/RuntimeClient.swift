@@ -195,7 +195,7 @@ package struct RuntimeClient: ContainerRuntime {
         return try sessionURL(bytes)
     }
 
-    /// Where the runtime's streaming server waits for the session. cri-dockerd leaves out the scheme:
+    /// The URL of a session on the runtime's streaming server. cri-dockerd omits the scheme:
     /// `//127.0.0.1:40000/cri/exec/...`.
     private func sessionURL(_ bytes: [UInt8]) throws(RuntimeError) -> String {
         let answer: SingleString = try decode(bytes)

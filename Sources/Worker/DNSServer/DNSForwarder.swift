@@ -30,8 +30,7 @@ final class DNSForwarder: Sendable {
         use(upstreams)
     }
 
-    /// `upstreams`: addresses, each with or without a port behind `#`. Questions that are on their way stay where they
-    /// are.
+    /// Replaces the upstream servers. Each is an address with an optional `#port`. Queries in flight are not affected.
     func use(_ upstreams: [String]) {
         let servers = upstreams.compactMap { text -> SocketAddress? in
             let parts = text.split(separator: "#", maxSplits: 1)

@@ -4,7 +4,7 @@ import NIOCore
 import NetDNS
 import Synchronization
 
-/// A question with what its answer depends on.
+/// A query, with its client and the way to reply.
 struct DNSRequest: Sendable {
     var query: DNSQuery
     /// The client's address, for sharing the slots for forwarded queries fairly.

@@ -8,7 +8,7 @@ import NetDNS
 import NetPlaces
 import Synchronization
 
-/// Where the server listens and whom it asks.
+/// The server's listening addresses, its domain and its upstream servers.
 package struct DNSConfiguration: Sendable {
     /// The addresses at which it answers.
     package var hosts: [String]
@@ -171,7 +171,7 @@ final class DNSStreamHandler: ChannelInboundHandler {
     private let isRefused: Bool
     private var open = 0
 
-    /// `isRefused`: too many connections are there already; this one ends at once.
+    /// With `isRefused` there are too many connections already, and this one is closed at once.
     init(_ resolver: DNSResolver, _ client: String, isRefused: Bool) {
         (self.resolver, self.client, self.isRefused) = (resolver, client, isRefused)
     }

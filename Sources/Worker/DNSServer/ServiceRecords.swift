@@ -7,7 +7,7 @@ package struct HostAddress: Hashable, Sendable {
 
     package init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Nil for what is no address.
+    /// Parses an IP address; nil if it is invalid.
     package init?(_ text: String) {
         guard let address = IPAddress(text) else { return nil }
         bytes = address.bytes
@@ -55,7 +55,7 @@ package struct ServiceRecord: Hashable, Sendable {
     package var publishesNotReady: Bool
     package var ports: [PortRecord]
 
-    /// Nil when the tree is no usable Service.
+    /// Reads a Service; nil if it is unusable.
     package init?(_ service: JSON) {
         guard !service.name.isEmpty, let spec = service["spec"] else { return nil }
         namespace = service.namespace

@@ -15,7 +15,7 @@ package final class SharedZone: Sendable {
     }
     private let state: Mutex<State>
 
-    /// `isComplete`: everything is known from the start.
+    /// With `isComplete`, the zone has all records from the start.
     package init(_ zone: Zone, isComplete: Bool = false) { state = Mutex(State(zone: zone, isComplete: isComplete)) }
 
     /// The watches have delivered everything that there was.
@@ -31,7 +31,7 @@ package final class SharedZone: Sendable {
     /// Questions that wait.
     package var waitingCount: Int { state.withLock { $0.waiting.count } }
 
-    /// Nil for questions that the watches have yet to answer.
+    /// The answer to a question; nil if it concerns the zone and the watches have not synced yet.
     func answer(_ question: DNSQuestion) -> ZoneAnswer? {
         state.withLock { state in
             guard state.isComplete || !state.zone.concerns(question) else { return nil }
@@ -60,7 +60,7 @@ package final class SharedZone: Sendable {
         }
     }
 
-    /// nil removes it.
+    /// Sets the record of a Service, or removes it if `service` is nil.
     package func apply(_ service: ServiceRecord?, serviceKey key: String) {
         state.withLock { $0.zone.set(service, key: key) }
     }

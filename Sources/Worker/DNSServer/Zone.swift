@@ -18,7 +18,7 @@ package struct Zone: Sendable {
     static let aliasesMax = 8
 
     let origin: DNSName
-    /// Where the zone's own server answers.
+    /// The addresses of the zone's own server.
     let servers: [HostAddress]
     var services: [String: ServiceRecord] = [:]
     private var slices: [String: [String: SliceRecord]] = [:]
@@ -47,7 +47,7 @@ package struct Zone: Sendable {
 
     // MARK: - Changes
 
-    /// nil removes it.
+    /// Sets the record of a Service, or removes it if `service` is nil.
     package mutating func set(_ service: ServiceRecord?, key: String) {
         change(services: [key]) { $0.replace(service, key: key) }
     }

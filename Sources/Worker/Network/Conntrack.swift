@@ -6,10 +6,10 @@ import Glibc
 
 /// One UDP connection as the kernel tracks it.
 package struct UDPFlow: Hashable, Sendable {
-    /// Where the client sends.
+    /// The address to which the client sends.
     package var destination: IPAddress
     package var destinationPort: UInt16
-    /// Where the packets go: the address that answers.
+    /// The address that the packets reach after translation, and that answers.
     package var server: IPAddress
     package var serverPort: UInt16
     /// The client's side as the kernel wrote it; it names the entry when it is removed.
@@ -70,7 +70,7 @@ package struct Conntrack {
             original: original, zone: attributes[UInt16(CTA_ZONE.rawValue)])
     }
 
-    /// Addresses and ports of one direction; nil for what is not UDP.
+    /// The addresses and ports of one direction; nil unless the flow is UDP.
     private static func tuple(
         _ bytes: [UInt8]
     ) -> (from: (IPAddress, UInt16), to: (IPAddress, UInt16))? {

@@ -41,7 +41,8 @@ package final class Overlay {
     package private(set) var tunnelNumber: UInt32?
     /// Another program's device that has the usual number.
     package private(set) var rival: String?
-    /// nil until the first `reconcile`: then routes of an earlier run may still be there.
+    /// The peers whose routes are installed; nil until the first `reconcile`, when routes of an earlier run may still
+    /// exist.
     private var current: Set<OverlayPeer>?
     /// The nodes whose packets the tunnel may take, as of the last `reconcile`; nil without a tunnel.
     package private(set) var tunnelPeers: Set<IPAddress>?
@@ -150,8 +151,8 @@ package final class Overlay {
         case gone
     }
 
-    /// Sets again what vanished: another program removes routes, or the kernel does when a device goes down. A route of
-    /// somebody else to the same pods stays.
+    /// Restores entries that vanished because another program removed them or a device went down. Another program's
+    /// route to the same pods stays.
     package func restore() throws(NetlinkError) -> Loss {
         if backend == .vxlan {
             guard let index = links.index(of: Self.device), devices.values.first == index else { return .gone }
@@ -171,7 +172,7 @@ package final class Overlay {
         return wanted.routes.isEmpty ? .whole : .restored
     }
 
-    /// Those of the family to whose destinations the machine has a route, whoever set it.
+    /// The routes of this family whose destinations the machine already has a route to, from any source.
     private func presentWays(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
         let present = try links.destinations(family)
         return routes.filter { $0.destination.family == family && present.contains($0.destination) }

@@ -6,11 +6,11 @@ import API
 /// A node as the overlay sees it.
 package struct OverlayPeer: Hashable, Sendable {
     package var node: String
-    /// When its Node was made, as the API writes it.
+    /// The creation timestamp of the peer's Node.
     package var since = ""
     /// The ranges of its pods' addresses, at most one a family, the main one first.
     package let podNetworks: [CIDR]
-    /// Its own addresses, at most one a family, the main one first.
+    /// The peer's own addresses: at most one per family, the primary one first.
     package var addresses: [IPAddress]
     /// The number (VNI) of the tunnel's packets that the node takes.
     package var tunnelNumber = Self.usualTunnelNumber
@@ -20,7 +20,7 @@ package struct OverlayPeer: Hashable, Sendable {
     /// The annotation of a Node that takes packets with another number.
     package static let tunnelAnnotation = "tern.dev/tunnel-number"
 
-    /// Nil while the node has no pod network or no address.
+    /// Reads a Node; nil while it has no pod range or no address.
     package init?(_ node: JSON) {
         let texts = (node["spec", "podCIDRs"]?.elements.map(\.string) ?? []) + [node["spec", "podCIDR"]?.string]
         let addresses = (node["status", "addresses"]?.elements ?? []).filter { $0["type"]?.string == "InternalIP" }
@@ -41,7 +41,7 @@ package struct OverlayPeer: Hashable, Sendable {
         if podNetworks.isEmpty || addresses.isEmpty { return nil }
     }
 
-    /// Nil for what cannot be in the 24 bits of a packet.
+    /// Parses a VXLAN network identifier; nil if it is 0 or does not fit into 24 bits.
     package static func tunnelNumber(_ text: String) -> UInt32? {
         UInt32(text).flatMap { (1..<1 << 24).contains($0) ? $0 : nil }
     }

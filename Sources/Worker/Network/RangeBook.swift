@@ -6,7 +6,7 @@ struct RangeBook {
     /// The lengths of all prefixes that may come.
     private let lengths: [Int]
     private var ranges: Set<CIDR> = []
-    /// Each range, cut to every length that is shorter: what contains a range of the book.
+    /// All shorter prefixes of the recorded ranges, that is, every range that contains one of them.
     private var around: Set<CIDR> = []
 
     init(lengths: Set<Int>) { self.lengths = lengths.sorted() }

@@ -37,7 +37,7 @@ package enum RemoteAddresses {
         return IPAddress(bytes: isMapped ? Array(bytes[12...]) : bytes)
     }
 
-    /// Those that mean neither this machine nor one of its links. `own`: every address of this machine.
+    /// The addresses that are neither special nor among `own`, the addresses of this machine.
     package static func among(_ all: [IPAddress], own: Set<IPAddress>) -> [IPAddress] {
         all.filter { !$0.isSpecial && !own.contains($0) }
     }

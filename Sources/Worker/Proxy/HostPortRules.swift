@@ -13,7 +13,7 @@ package struct HostPortRule: Hashable, Sendable {
     package var podAddress: IPAddress
     package var podPort: UInt16
 
-    /// Nil for what is no port, no protocol or no address, and for a host address of another family than the pod's.
+    /// Returns nil for an invalid port, protocol or address, and for a host address of another family than the pod's.
     package init?(transport: String, hostAddress: String, hostPort: Int32, podAddress: String, podPort: Int32) {
         guard let transport = TransportProtocol(rawValue: transport), let pod = IPAddress(podAddress),
             let hostNumber = UInt16(exactly: hostPort), let podNumber = UInt16(exactly: podPort), hostNumber > 0,

@@ -52,7 +52,7 @@ package final class NFTables {
 
     deinit { free(context) }
 
-    /// Runs a script as one transaction and returns what it printed.
+    /// Runs a script as one transaction and returns its output.
     @discardableResult
     package func run(_ script: String) throws(NFTablesError) -> String {
         let status = runCommand(context, script)

@@ -33,9 +33,9 @@ package enum NodeTable {
         Set(services.map(\.address.family)).sorted()
     }
 
-    /// Tables of their own, since not every kernel can look up routes (`nft_fib`): without them the node works, and its
-    /// pods can send with any address. Packets are looked at after their translation: a machine may have other routes
-    /// for packets to its further addresses.
+    /// The tables that check the source addresses of pods' packets. They are separate, since not every kernel can look
+    /// up routes (`nft_fib`); without them the node works, but its pods can send from any address. Packets are checked
+    /// after address translation, because a machine may have other routes for its additional addresses.
     package static func origins(_ services: [LocalService]) -> String {
         families(services).map { family in
             let (ip, others) = (family.keyword, family == .v4 ? "" : " ip6 saddr != { ::, fe80::/10 }")
@@ -58,7 +58,8 @@ package enum NodeTable {
     /// of other plugins have other names or belong to a bridge.
     private static let podLinks = "veth*"
 
-    /// One whole table. Its chains come before those of host ports and services: what it translates, they do not see.
+    /// The script of one family's table. Its chains run before those of host ports and Services, which do not see the
+    /// packets that it translates.
     private static func text(_ services: [LocalService], _ family: IPFamily) -> String {
         let ip = family.keyword
         let translations = services.flatMap { service in

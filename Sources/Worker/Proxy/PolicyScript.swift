@@ -17,7 +17,7 @@ package enum PolicyScript {
 
 private struct PolicyTable {
     let family: IPFamily
-    /// Those of the family.
+    /// The node's own services in this family.
     let services: [LocalService]
 
     private var ip: String { family.keyword }

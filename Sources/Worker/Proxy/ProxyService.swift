@@ -11,7 +11,7 @@ package enum TransportProtocol: String, Hashable, Comparable, Sendable {
 
     init?(kubernetes name: String) { self.init(rawValue: name.lowercased()) }
 
-    /// Its number in IP headers.
+    /// The protocol's number in IP headers.
     var number: UInt8 {
         switch self {
         case .tcp: 6
@@ -45,7 +45,7 @@ package struct ProxyService: Hashable, Sendable {
     package var clusterAddress: IPAddress
     package var externalAddresses: [IPAddress]
     package var balancerAddresses: [IPAddress]
-    /// Those of them that workers announce.
+    /// The load balancer addresses that workers announce.
     package var announcedAddresses: [IPAddress]
     /// The clients that may use the load balancer's addresses; empty for all. Ranges of one family leave the other
     /// family open.
@@ -61,8 +61,8 @@ package struct ProxyService: Hashable, Sendable {
     /// Labels whose Services belong to another proxy.
     static let foreignLabels = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]
 
-    /// Nil when the family's proxy has nothing to do for it: headless, an external name, another proxy's, or without an
-    /// address of the family.
+    /// Reads a Service. Returns nil if this family's proxy ignores it: it is headless, an ExternalName, another
+    /// proxy's, or has no address of the family.
     package init?(_ service: JSON, _ family: IPFamily = .v4) {
         guard let spec = service["spec"], spec["type"]?.string != "ExternalName",
             let address = Self.clusterAddress(spec, family), !address.isSpecial,
@@ -149,7 +149,7 @@ package struct ProxySlice: Hashable, Sendable {
     package var family: IPFamily
     package var endpoints: [PortKey: [ProxyEndpoint]]
 
-    /// Nil when it is no slice of addresses for a service of this proxy.
+    /// Reads an EndpointSlice; nil unless it has IP addresses for a Service that this proxy handles.
     package init?(_ slice: JSON, node: String) {
         guard let service = slice.labels["kubernetes.io/service-name"],
             let family = slice["addressType"]?.string.flatMap({ IPFamily(rawValue: $0) }),

@@ -37,7 +37,7 @@ struct ChainHook {
 }
 
 enum RuleExpression {
-    /// Where values stand while a rule runs.
+    /// The registers that hold values while a rule runs.
     enum Register {
         /// 16 bytes each.
         case first, second

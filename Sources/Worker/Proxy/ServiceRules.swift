@@ -37,7 +37,7 @@ package struct MapKey: Hashable, Comparable, Sendable {
 package struct ReservedPlaces: Sendable {
     /// Service addresses that the node answers itself.
     package var addresses: Set<IPAddress>
-    /// Ports at addresses: the masters', and what the node's own parts listen on.
+    /// The addresses and ports of the masters and of the node's own listeners.
     package var places: Set<ServiceTarget>
     package var nodePorts: Set<UInt16>
 
@@ -63,7 +63,7 @@ package struct ProxyPlace: Sendable {
     package var node: String
     /// The node's address in this family; nil if it has none.
     package var nodeAddress: IPAddress?
-    /// Its family is that of all the rules.
+    /// The pod range. Its family is that of all the rules.
     package var podNetwork: CIDR
     package var reserved: ReservedPlaces
 
@@ -184,7 +184,8 @@ package struct ServiceRules: Hashable, Sendable {
         return rules
     }
 
-    /// `chain`: nil when connections may go to any endpoint.
+    /// Adds the rules for a port's external addresses and node port. `chain` is nil if connections may go to any
+    /// endpoint.
     private mutating func addExternal(
         _ addresses: [IPAddress], _ nodePort: UInt16, _ port: ServicePort, _ chain: String?,
         _ service: ProxyService, _ choice: EndpointChoice

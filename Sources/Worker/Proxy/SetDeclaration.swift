@@ -9,7 +9,7 @@ struct SetDeclaration {
     var key: [KeyPart]
     var value = Value.none
     var isAnonymous = false
-    /// Packets add elements, which the kernel removes after so many milliseconds; 0: only the proxy adds elements.
+    /// The lifetime of the elements that packets add; 0 if only the proxy adds elements.
     var timeoutMilliseconds: UInt64 = 0
 
     func encode(into out: inout RuleBatch, id: UInt32) {
@@ -47,7 +47,7 @@ struct SetDeclaration {
     }
 }
 
-/// An element: its key's bytes, and what a map gives for it.
+/// An element of a set or map: the bytes of its key and, in a map, its value.
 struct SetElement: Hashable {
     enum Value: Hashable { case none, verdict(Verdict), bytes([UInt8]) }
     var key: [UInt8]

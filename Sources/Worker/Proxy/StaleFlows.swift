@@ -6,7 +6,7 @@ import Network
 package struct StaleFlows: Sendable {
     /// The serving endpoints behind each address and port of a UDP service.
     private var fronts: [ServiceTarget: Set<ServiceTarget>] = [:]
-    /// The valid endpoints of each node port, at any address of the node.
+    /// The serving endpoints behind each node port, at any address of the node.
     private var nodePorts: [UInt16: Set<ServiceTarget>] = [:]
     private var nodeAddresses: Set<IPAddress> = []
 

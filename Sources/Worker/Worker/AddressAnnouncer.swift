@@ -12,7 +12,7 @@ import Synchronization
 package struct AnnouncedAddresses: Hashable, Sendable {
     /// All that workers answer for.
     package var known: Set<IPAddress>
-    /// Those that this node can serve.
+    /// The addresses that this node can serve.
     package var served: Set<IPAddress>
     /// False if other nodes should take over where they can.
     package var isPreferred: Bool
@@ -88,7 +88,7 @@ private final class Mailbox: Sendable {
         close(writer)
     }
 
-    /// A full pipe wakes the reader as well.
+    /// Changes the content and wakes the reader. The write may fail, because a full pipe wakes the reader too.
     func change(_ body: (inout Content) -> Void) {
         content.withLock { body(&$0) }
         var byte: UInt8 = 0
@@ -153,7 +153,8 @@ private final class AnnouncerLoop {
         poll(&waits, nfds_t(waits.count), pause)
     }
 
-    /// Opens and closes devices as the addresses demand, and tells each group what the node can serve there.
+    /// Opens and closes devices as the addresses require, and tells each device's group which addresses the node can
+    /// serve.
     private func arrange(_ wanted: AnnouncedAddresses, _ now: Int64) {
         arranged = wanted
         nextLook = now + Self.lookMilliseconds

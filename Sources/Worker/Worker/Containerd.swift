@@ -5,7 +5,7 @@ import Glibc
 import Logging
 
 package struct Containerd: Sendable {
-    /// Where the CRI is served.
+    /// The path of the CRI socket.
     package static let socket = "/run/tern/containerd.sock"
     /// Seconds to wait for the socket after a start.
     static let startSecondsMax = 20
@@ -131,7 +131,7 @@ package struct Containerd: Sendable {
         try Subprocess.run(["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import", path])
     }
 
-    /// `plugins`: the folder with the programs of CNI plugins.
+    /// containerd's configuration. `plugins` is the directory of the CNI plugin binaries.
     private func configurationText(plugins: String) -> String {
         let runc = Subprocess.find("runc") ?? "runc"
         let disabled = [

@@ -20,7 +20,7 @@ package struct ForeignParts: Sendable {
         self.logger = logger
     }
 
-    /// Removes what this worker does not need any more.
+    /// Removes this worker's own network setup for the parts that another program now provides.
     package func makeWay() throws {
         var tables: [String] = []
         if configuration.overlay == .foreign {
@@ -44,8 +44,8 @@ package struct ForeignParts: Sendable {
             : "this worker has --overlay none, and no other network has written its configuration to \(directory) yet"
     }
 
-    /// Most other networks connect the pods of a node by a bridge. Rules for Services and policies see what passes it
-    /// only with these settings, which a module of the kernel brings.
+    /// Makes bridged traffic pass through netfilter. Most other networks connect a node's pods by a bridge, and the
+    /// rules for Services and policies see that traffic only with these settings of the module `br_netfilter`.
     private func filterBridges() {
         let settings = Self.bridgeSettings.map { KernelSetting("net/bridge/\($0)") }
         do {

@@ -25,7 +25,7 @@ package struct MasterProbe: Sendable {
         }
     }
 
-    /// `header`: finds a header of the answer.
+    /// A master's health according to its response. `header` looks up a response header.
     package static func health(status: Int, header: (String) -> String?) -> BackendHealth {
         // A master that refuses the request, because its RBAC roles do not exist yet, is healthy.
         if status >= 500 { return .failed }

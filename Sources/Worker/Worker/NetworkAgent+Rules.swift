@@ -4,9 +4,9 @@ import API
 import Network
 
 extension NetworkAgent {
-    /// The table that lets only these machines send into the tunnel: what comes out of it counts as sent by a pod.
-    /// `family`: that of the addresses between which the tunnel runs. `number`: the tunnel's; other tunnels may share
-    /// its port.
+    /// The table that lets only these machines send into the tunnel, because its packets count as sent by pods.
+    /// `family` is that of the tunnel's outer addresses. `number` identifies the tunnel, since others may share its
+    /// port.
     package static func tunnelScript(
         _ peers: Set<IPAddress>, _ family: IPFamily, others: [CIDR] = [],
         number: UInt32 = OverlayPeer.usualTunnelNumber

@@ -140,7 +140,7 @@ package final class NetworkAgent: Sendable {
         try outcome.get()
     }
 
-    /// Restores what has vanished. True when the overlay has to be recreated.
+    /// Restores vanished routes and entries. Returns true if the overlay has to be recreated.
     private func isGone(_ overlay: Overlay?) -> Bool {
         let isLost = isDamaged.withLock { damaged in
             defer { damaged = false }

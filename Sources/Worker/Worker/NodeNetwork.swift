@@ -7,9 +7,9 @@ package struct NodeNetwork: Hashable, Sendable {
     package private(set) var nodeAddresses: [IPAddress]
     /// The cluster's ranges of pod addresses. Their families are the cluster's.
     package let podNetworks: [CIDR]
-    /// Where the node answers for the Service `kubernetes`.
+    /// The addresses at which the node serves the Service `kubernetes`.
     package let serviceAddresses: [IPAddress]
-    /// Where it answers for the Service `kube-dns`.
+    /// The addresses at which the node serves the Service `kube-dns`.
     package let dnsAddresses: [IPAddress]
 
     /// Each text is one address or range, or two of different families with a comma between them.

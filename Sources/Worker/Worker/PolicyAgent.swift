@@ -59,7 +59,7 @@ package final class PolicyAgent: Sendable {
         try await table.apply { self.wanted }
     }
 
-    /// Both lists have come from a master.
+    /// Whether both informers have synced with a master.
     package var knowsPolicies: Bool { firewall.hasSynced && isolations.hasSynced }
 
     private var wanted: PodFirewall {

@@ -15,7 +15,7 @@ struct ProxyHealth: Sendable {
     /// A change that did not reach the kernel for so long makes the proxy unhealthy.
     static let lateMilliseconds: Int64 = 60_000
 
-    /// nil before the first rules are in place.
+    /// The time of the last update of the rules; nil before the first.
     var lastUpdated: Int64?
     var oldestPending: Int64?
     /// The node is neither being deleted nor marked for it by the cluster autoscaler.

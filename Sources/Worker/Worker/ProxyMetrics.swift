@@ -26,7 +26,7 @@ final class ProxyMetrics: Sendable {
         syncs.observe((ContinuousClock.now - start) / .seconds(1), [family])
     }
 
-    /// `since`: the first change that these rules contain, from `takeChange`.
+    /// Records that rules were applied. `since` is the time of the first change in them, from `takeChange`.
     func applied(_ since: ContinuousClock.Instant?) {
         if let since { changes.observe((ContinuousClock.now - since) / .seconds(1)) }
     }

@@ -75,8 +75,8 @@ final class ServiceAgent: Sendable {
     private let role = Mutex((isExcluded: true, isPreferred: true))
     private let announcer: AddressAnnouncer?
 
-    /// `places`: the node `name` in each family of the cluster. `announcer`: nil when the node answers for no addresses
-    /// of load balancers.
+    /// `places` describes the node `name` in each IP family of the cluster. `announcer` is nil if the node announces no
+    /// load balancer addresses.
     init(
         client: any ObjectClient, node name: String, places: [ProxyPlace], zone: SharedZone,
         announcer: AddressAnnouncer? = nil, logger: Logger
@@ -154,7 +154,7 @@ final class ServiceAgent: Sendable {
             AnnouncedAddresses(known: Set(addresses.map(\.0)), served: Set(served), isPreferred: role.isPreferred))
     }
 
-    /// True when the kernel agrees. One family's rules do not wait for the other's.
+    /// Applies the rules and returns whether the kernel has them all. One family's rules do not wait for the other's.
     private func apply(_ keepers: [RuleKeeper], isFirst: Bool) -> Bool {
         let needsRepair = wantsRepair.withLock { wants in
             defer { wants = false }

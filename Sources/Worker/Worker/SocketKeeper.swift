@@ -130,7 +130,7 @@ package struct SocketKeeper: Sendable {
         return socket
     }
 
-    /// nil for what is no socket of an IP address.
+    /// The address that a socket listens on; nil unless it is an IP socket.
     private static func place(of socket: Int32) -> ListeningPlace? {
         var (storage, kind) = (sockaddr_storage(), Int32(0))
         var (size, kindSize) = (socklen_t(MemoryLayout<sockaddr_storage>.size), socklen_t(MemoryLayout<Int32>.size))

@@ -10,7 +10,7 @@ struct TableWatch {
     private let families: [IPFamily]
     private let logger: Logger
 
-    /// `families`: those that have a table of the node.
+    /// `families` are those in which the node has a table.
     init(_ families: [IPFamily], _ logger: Logger) { (self.families, self.logger) = (families, logger) }
 
     /// Runs until the task is cancelled; calls `repair` when the node's table is gone.

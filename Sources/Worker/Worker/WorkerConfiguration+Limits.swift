@@ -26,15 +26,15 @@ extension WorkerConfiguration {
         self.labels = labels
     }
 
-    /// `external`: a cloud controller initialises the node; "": none does. False for anything else. `isAddressChosen`:
-    /// an operator named the node's address.
+    /// Sets the cloud provider: `external` if a cloud controller initialises the node, or empty. Returns false for any
+    /// other value. `isAddressChosen` says that the operator named the node's address.
     package mutating func setCloud(_ provider: String, id: String, isAddressChosen: Bool) -> Bool {
         cloud.hasController = provider == "external"
         (cloud.providerID, cloud.isAddressChosen) = (id, isAddressChosen)
         return cloud.hasController || provider.isEmpty
     }
 
-    /// False for more pods than a worker can have.
+    /// Sets the pod limit. Returns false if it is negative or above `podsMax`.
     package mutating func setPodsMax(_ count: Int) -> Bool {
         limits.podsMax = count
         return (0...Self.podsMax).contains(count)

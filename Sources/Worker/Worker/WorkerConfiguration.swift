@@ -50,7 +50,7 @@ package struct WorkerConfiguration: Sendable {
     var proxyHealthPort = 10256
     /// Port on 127.0.0.1 that answers `/proxyMode`.
     var proxyStatusPort = 10249
-    /// An HTTP proxy for pulls of images, and what is reached without it.
+    /// An HTTP proxy for image pulls. The next field lists the hosts that bypass it.
     package var egressProxy: String?
     package var egressDirect: String?
     package var leaseSeconds: Int64 = 8
@@ -73,22 +73,22 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var manifestURL: String?
     /// Taints with which a new node begins.
     package private(set) var taints: [(key: String, value: String, effect: String)] = []
-    /// Images that are pulled at a time; nil: any number.
+    /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
-    /// CPUs that no container gets for itself; nil: no container has CPUs of its own.
+    /// The CPUs that are never assigned exclusively; nil if no container gets exclusive CPUs.
     package private(set) var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package private(set) var topology = TopologySettings()
     package private(set) var swapBehavior = SwapBehavior.noSwap
-    /// The cgroup driver, for a container runtime that does not say; nil: unknown.
+    /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package private(set) var groupDriver: GroupDriver?
-    /// When a container has too little memory, the kernel ends one of its processes instead of all.
+    /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
-    /// Processes and threads that one pod may have; 0: any number.
+    /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
-    /// How pods end when the machine shuts down; nil: with it.
+    /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package private(set) var shutdown: ShutdownPlan?
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""

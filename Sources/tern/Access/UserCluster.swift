@@ -100,7 +100,7 @@ struct UserCluster: Sendable {
             method: "GET", endpoint: endpoint, target: prefix + target, headers: headers, timeout: .seconds(30))
     }
 
-    /// An object of the API; throws what the server says when it refuses.
+    /// Reads an API object. Throws the server's message if it refuses.
     func read(_ target: String) async throws -> JSON {
         let answer: HTTPClientResponse
         do { answer = try await http.send(request(target, headers: [("accept", "application/json")])) } catch {

@@ -67,7 +67,7 @@ struct AccessArguments: ParsableArguments {
         }
     }
 
-    /// `issuers`: the issuers of the cluster itself.
+    /// The access settings from the flags. `issuers` are the cluster's own token issuers.
     func settings(issuers: [String]) throws -> AccessSettings {
         var settings = AccessSettings()
         settings.authentication = try authentication(issuers)

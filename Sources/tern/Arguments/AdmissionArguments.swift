@@ -29,7 +29,7 @@ struct AdmissionArguments: ParsableArguments {
 
     func validate() throws { _ = try choice() }
 
-    /// `file`: that of `--admission-control-config-file`.
+    /// Applies the admission flags. `file` is the value of `--admission-control-config-file`.
     func apply(to settings: inout AccessSettings, file: String?) throws {
         settings.plugins = try choice()
         guard settings.plugins.enabled.contains(.eventRateLimit) else { return }

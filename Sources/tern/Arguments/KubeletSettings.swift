@@ -24,7 +24,7 @@ struct KubeletSettings {
         return nil
     }
 
-    /// `arguments`: flags of `tern worker`.
+    /// `arguments` are flags of `tern worker`.
     init(_ arguments: [String]) throws {
         self.arguments = arguments
         guard let path = Self.path(arguments) else { return }

@@ -36,7 +36,7 @@ struct NodeArguments: ParsableArguments {
         help: "Do not change kernel settings; refuse to start if they differ from what pods need.")
     var protectKernelDefaults = false
 
-    /// `isAddressChosen`: an operator named the node's address.
+    /// Applies the node's flags. `isAddressChosen` says that the operator named the node's address.
     func set(_ configuration: inout WorkerConfiguration, isAddressChosen: Bool) throws {
         guard configuration.setCloud(cloudProvider, id: providerId, isAddressChosen: isAddressChosen) else {
             throw ValidationError("--cloud-provider is external, not \(cloudProvider)")

@@ -177,7 +177,7 @@ struct JoinCommand: AsyncParsableCommand {
         return settings
     }
 
-    /// `isNew`: the certificates were replaced, so a running worker must restart to read them.
+    /// Starts the worker. With `isNew` the certificates were replaced, so a running worker must restart to read them.
     private func start(_ settings: ServiceFlags, isNew: Bool) throws {
         if try isNew ? machine.run(.worker) : machine.runUnlessActive(.worker) {
             try machine.requireStarted(.worker)

@@ -135,7 +135,7 @@ struct KVCommand: AsyncParsableCommand {
         Glibc.exit(0)
     }
 
-    /// Like etcd, a member that was removed from the cluster ends.
+    /// Ends the process once this member is removed from the cluster, as etcd does.
     private func endWhenRemoved(_ replica: Replica, _ logger: Logger) async {
         var wasMember = false
         while true {
@@ -184,7 +184,7 @@ struct KVCommand: AsyncParsableCommand {
     static let txnOpsMax = 1024
     /// The largest request that fits into one entry of the log.
     static let requestBytesMax = 7 << 20
-    /// Limits the memory of one connection, far above what clients need.
+    /// The limit on the streams of one connection. It bounds memory, and is far above the need of any client.
     static let streamsMax = 100_000
 
     private func tlsRules() throws -> TLSRules {

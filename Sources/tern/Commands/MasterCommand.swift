@@ -166,7 +166,7 @@ struct MasterCommand: AsyncParsableCommand {
         return try MasterWorker(directory: directory, flags: own + ["--identity-dir", pki] + more, logger: logger)
     }
 
-    /// Names settings that will not do what their operator expects.
+    /// Logs warnings about settings that will not work as the operator expects.
     private func warn(_ logger: Logger) throws {
         for warning in access.audit.warnings { logger.warning("\(warning)") }
         if let problem = OutboundProxy.ofEnvironment.problem { logger.warning("\(problem)") }

@@ -11,7 +11,7 @@ struct MasterWorker {
     static let taint = "node-role.kubernetes.io/control-plane=:NoSchedule"
     private let process: KeptProcess
 
-    /// `directory`: the worker's data. `flags`: of `tern worker`.
+    /// `directory` holds the worker's data, and `flags` are those of `tern worker`.
     init(directory: String, flags: [String], logger: Logger) throws {
         try Files.makeDirectory(directory, mode: 0o700)
         process = KeptProcess(

@@ -74,8 +74,8 @@ struct RestoreCommand: AsyncParsableCommand {
         say("restored \(contents.records.count) keys of revision \(contents.target)")
     }
 
-    /// Makes an empty directory for new data, without what an interrupted command has left there. It is locked until
-    /// the descriptor is closed.
+    /// Creates an empty directory for new data, removing the leftovers of an interrupted command. It is locked until
+    /// the returned descriptor is closed.
     private func takeOver(_ work: String) throws -> Int32 {
         try Files.makeDirectory(work, mode: 0o700)
         let held = open(work, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -62,7 +62,7 @@ struct MasterClients: Sendable {
                 identity: try AdministratorFiles(layout).identity()), port: layout.apiPort)
     }
 
-    /// Those of the development cluster, otherwise those of this machine's cluster.
+    /// The clients for the development cluster or, without one, for this machine's cluster.
     static func current() async throws -> (clients: MasterClients, masters: [Host]) {
         if let layout = try Layout.unlessInstalled(.master) { return (try MasterClients(layout), layout.masters) }
         guard let master = try InstalledMaster.here() else { throw CommandFailure("this machine has no master") }
@@ -93,7 +93,7 @@ struct MasterClients: Sendable {
         self.port = port
     }
 
-    /// Nil when the master does not answer within a second.
+    /// Sends a request to a master; nil if it does not answer with JSON within a second.
     func call(_ method: String, _ host: Host, _ target: String) async -> JSON? {
         let endpoint = HTTPEndpoint(host: host.address, port: port, isSecure: true)
         do {

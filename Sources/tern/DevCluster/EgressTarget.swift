@@ -14,8 +14,8 @@ struct EgressTargets: Sendable {
     /// Resolves names in the machine's own network. Threads inherit the network of the thread that starts them.
     private let threads: NIOThreadPool
 
-    /// `exceptions`: `host:port,...`, as clients write them, although they lead to this machine. Call it in the
-    /// machine's own network.
+    /// `exceptions` lists targets (`host:port,...`, as clients write them) that are allowed although they lead to this
+    /// machine. Call it in the machine's own network namespace.
     init(exceptions text: String) throws(CommandFailure) {
         let words = text.split(separator: ",").map { Backend(String($0)) }
         guard !words.contains(nil) else {
@@ -39,7 +39,7 @@ struct EgressTargets: Sendable {
     }
 }
 
-/// Answers with addresses that are known: what was checked is what is connected.
+/// A resolver that returns fixed addresses, so that a connection goes to the addresses that were checked.
 struct EgressAddresses: Resolver, Sendable {
     let loop: any EventLoop
     let addresses: [SocketAddress]

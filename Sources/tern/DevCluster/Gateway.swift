@@ -66,7 +66,7 @@ struct Gateway {
         unlink(layout.pidFile(Self.name))
     }
 
-    /// Nil when it does not run.
+    /// The gateway's port; nil if it is not running.
     var runningPort: Int? {
         guard OwnedProcess(pidFile: layout.pidFile(Self.name)).pid != nil,
             let text = Result(catching: { try Files.text(layout.portFile) }).success

@@ -34,7 +34,7 @@ struct HostProcess {
         }
     }
 
-    /// Starts the host unless it runs. `command` is what its pid 1 keeps running.
+    /// Starts the host unless it is running. Its pid 1 keeps `command` running.
     func start(_ command: [String], environment: [String: String]) throws {
         if pid != nil { return }
         killLeftovers()
@@ -59,7 +59,7 @@ struct HostProcess {
         try owned.record(pid)
     }
 
-    /// Ends the host at once, as a power cut does; its disk keeps what was written.
+    /// Kills the host at once, like a power cut. Its disk keeps the data that was written.
     func kill() {
         if let pid { Glibc.kill(pid, SIGKILL) }
         killLeftovers()
@@ -124,8 +124,8 @@ struct HostProcess {
         }
     }
 
-    /// The host's group gets the controllers that the machine has. Its processes stand in a group below it, since the
-    /// kernel gives controllers to the children only of a group that has no processes of its own.
+    /// Gives the host's cgroup the controllers that the machine has. Its processes go into a child cgroup, because the
+    /// kernel delegates controllers only from a cgroup without processes.
     private func makeCgroupV2() {
         let top = "/sys/fs/cgroup"
         let controllers = (Result(catching: { try Files.text("\(top)/cgroup.controllers") }).success ?? "")

@@ -37,8 +37,8 @@ enum ClusterImages {
         image.add(file: "etc/group", Array("root:x:0:\nnobody:x:65534:\n".utf8))
     }
 
-    /// Busybox's shell runs its own tools before it looks at PATH. One that another program replaces gets another name
-    /// in its list, which must stay in order.
+    /// Hides an applet in a Busybox binary, because its shell prefers its own applets to programs in PATH. Only the
+    /// last letter changes, since the list of applets must stay sorted.
     private static func hiding(_ applet: String, in busybox: [UInt8]) -> [UInt8] {
         let entry = [0] + Array(applet.utf8) + [0]
         guard !applet.isEmpty, let place = busybox.firstRange(of: entry) else { return busybox }
@@ -91,10 +91,10 @@ enum ClusterImages {
 /// A program of this machine with the shared libraries that it needs, to be copied into an image.
 struct ProgramFiles {
     var program: [UInt8]
-    /// Paths as the program looks for them, without the first slash.
+    /// The libraries, at the paths where the program looks for them, without the leading slash.
     var libraries: [(path: String, content: [UInt8])]
 
-    /// Nil when the machine has no such program, or only a name that leads to busybox.
+    /// Reads a program and its libraries; nil if the machine has no such program, or only a link to Busybox.
     init?(_ name: String) throws {
         guard let path = Subprocess.find(name) else { return nil }
         let listing = try Subprocess.attempt(["ldd", path])
@@ -109,7 +109,7 @@ struct ProgramFiles {
         libraries = try Set(paths).sorted().map { (String($0.dropFirst()), try Files.read($0)) }
     }
 
-    /// The absolute paths in what `ldd` prints: `libz.so.1 => /lib/libz.so.1 (0x7f...)`, `/lib64/ld-linux-x86-64.so.2
+    /// The absolute paths in the output of `ldd`: `libz.so.1 => /lib/libz.so.1 (0x7f...)`, `/lib64/ld-linux-x86-64.so.2
     /// (0x7f...)`.
     static func paths(_ listing: String) -> [String] {
         listing.split(separator: "\n").compactMap { line in

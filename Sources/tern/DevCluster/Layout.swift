@@ -11,7 +11,7 @@ struct Host: Hashable {
     enum Role: String { case master, worker }
     var name: String
     var role: Role
-    /// Its addresses on the switch, one for each of the cluster's families.
+    /// The host's addresses on the switch, one for each of the cluster's families.
     var addresses: [String]
     /// The one of the primary family.
     var address: String { addresses[0] }
@@ -61,7 +61,7 @@ struct Layout {
     var gatewayAddresses: [String] { addresses.hosts(1) }
     /// The hosts' DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
-    /// The load balancer addresses as the CIDR routes that workers of earlier releases had.
+    /// The addresses for load balancers, as the route ranges that workers of earlier releases had.
     let loadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]

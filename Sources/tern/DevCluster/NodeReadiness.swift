@@ -9,7 +9,8 @@ import Worker
 typealias WallTime = Int64
 
 enum NodeReadiness {
-    /// `processBorn`: when the node's process was started; its first report is not older.
+    /// Whether a node has reported Ready since its process started at `processBorn`, and renewed its Lease since
+    /// `began`.
     static func isReady(_ node: JSON, lease: JSON, since began: WallTime, processBorn: WallTime) -> Bool {
         let condition = node["status", "conditions"]?.elements.first { $0["type"]?.string == "Ready" }
         guard condition?["status"]?.string == "True", let reported = seconds(condition?["lastHeartbeatTime"]),

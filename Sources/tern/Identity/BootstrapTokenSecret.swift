@@ -14,7 +14,7 @@ enum BootstrapTokenSecret {
         return word(6) + "." + word(16)
     }
 
-    /// Seconds in `30m`, `24h`, `7d`, `0`; nil when it is something else.
+    /// Parses a lifetime such as `30m`, `24h`, `7d` or `0` into seconds; nil if it is malformed.
     static func seconds(_ text: String) -> Int64? {
         if text == "0" { return 0 }
         guard let unit = text.last, let factor = ["s": 1, "m": 60, "h": 3600, "d": 86_400][unit] as Int64?,
@@ -23,7 +23,7 @@ enum BootstrapTokenSecret {
         return count * factor
     }
 
-    /// `joinsWorkers`: it may ask for the certificates of a node.
+    /// The Secret of a bootstrap token. With `joinsWorkers`, the token may request the certificates of a node.
     static func object(
         _ token: String, expiration: String?, description: String, limits: TokenLimits = TokenLimits(),
         joinsWorkers: Bool = true

@@ -107,7 +107,7 @@ extension ClusterAccess.Access {
         }
     }
 
-    /// The address of the ready node of this name; nil: there is none, or it is the machine with `address`.
+    /// The address of the ready node of this name; nil if there is none, or if it is the machine with `address`.
     private func otherAddress(of node: String, than address: String) async throws -> String? {
         let known: JSON
         do throws(StatusError) { known = try await client.get(.nodes, namespace: nil, name: node) } catch {
@@ -136,7 +136,7 @@ extension ClusterAccess.Access {
         do { return try JSON.parse(Array(answer.body.readableBytesView))["message"]?.string } catch { return nil }
     }
 
-    /// Waits until the master serves; false: it does not in time. `tell` gets each new reason.
+    /// Waits until the master is ready, and returns false on timeout. `tell` gets each new reason for the wait.
     func becomesReady(seconds: Int, _ tell: (String) -> Void = { _ in }) async throws -> Bool {
         let deadline = monotonicMilliseconds() + seconds * 1000
         var last = ""

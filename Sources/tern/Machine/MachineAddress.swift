@@ -9,7 +9,7 @@ enum MachineAddress {
     /// IFF_UP of netdevice(7).
     private static let isUp: UInt32 = 1
 
-    /// `routes`: what `/proc/net/route` has.
+    /// Whether there is an IPv4 default route. `routes` is the content of `/proc/net/route`.
     static func hasDefaultRoute(_ routes: String) -> Bool {
         routes.split(separator: "\n").dropFirst().contains { line in
             let fields = line.split(whereSeparator: \.isWhitespace)

@@ -17,7 +17,7 @@ struct MachineHealth {
         try service(.worker, settings) + certificate(settings) + address(settings) + network(settings)
     }
 
-    /// `settings`: the worker's, if there is one already.
+    /// Checks the firewall and the default route. `settings` are the worker's, if there is one already.
     func network(_ settings: ServiceFlags?) throws -> [Finding] {
         let family = CIDR.list(settings?["--cluster-cidr"] ?? "")?.first?.family ?? .v4
         return MachineFirewall.findings(settings) + [try defaultRoute(family)]
@@ -102,7 +102,7 @@ struct MachineHealth {
 
     // MARK: - Network
 
-    /// `family`: the cluster's main one.
+    /// Checks for a default route in `family`, the cluster's primary one.
     private func defaultRoute(_ family: IPFamily) throws -> Finding {
         let hasOne =
             family == .v4

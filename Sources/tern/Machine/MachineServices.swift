@@ -42,8 +42,8 @@ struct MachineServices: ParsableArguments {
 
     static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
 
-    /// Starts the service now and at each start of the machine, and does not wait until it is ready. False: the
-    /// operator must start it.
+    /// Starts the service now and at each boot, without waiting until it is ready. Returns false if the operator must
+    /// start it.
     func run(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
         try start(role, units, isAnew: true)
     }

@@ -18,8 +18,8 @@ struct MasterMove {
     private let address: String
     private let identity: String
 
-    /// nil if the cluster already knows this master by its configured address, or does not know it yet. Masters with a
-    /// separate peer network (`--initial-cluster`) keep their peer address.
+    /// Returns nil if the cluster already knows this master by its configured address, or does not know it yet. Masters
+    /// with a separate peer network (`--initial-cluster`) keep their peer address.
     init?(_ settings: ServiceFlags, identity: String) throws {
         let members = try ClusterRecord(identity)?.members ?? []
         guard let name = settings["--name"], let address = settings["--advertise-address"],
@@ -79,7 +79,7 @@ struct MasterMove {
         if others.isEmpty { say(Self.hint(server)) }
     }
 
-    /// `server`: `host:port` of the master.
+    /// Instructions for pointing workers at the moved master, whose `host:port` is `server`.
     static func hint(_ server: String) -> String {
         """
         Workers that joined before look for the masters at the old address. Run as root on each:

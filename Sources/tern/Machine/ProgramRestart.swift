@@ -18,7 +18,7 @@ enum ProgramRestart {
         if !isAsked.load(ordering: .sequentiallyConsistent) { ServiceNotice.stopping() }
     }
 
-    /// Returns when nobody asked.
+    /// Restarts the program if that was requested, and otherwise returns.
     static func runIfAsked() throws {
         guard isAsked.load(ordering: .sequentiallyConsistent) else { return }
         // The new process must not inherit this one's sockets and files.

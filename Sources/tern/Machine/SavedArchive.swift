@@ -11,7 +11,7 @@ struct SavedArchive {
     /// The archive without its compression.
     private let plain: String
 
-    /// Gives `body` the archive, and removes what was unpacked for it.
+    /// Calls `body` with the archive, unpacked if necessary, and removes the unpacked copy afterwards.
     static func open(_ file: String, _ body: (SavedArchive) throws -> Void) throws {
         guard Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)

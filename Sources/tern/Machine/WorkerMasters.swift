@@ -12,7 +12,7 @@ import Worker
 struct WorkerMasters {
     private static let answerSecondsMax: Int64 = 5
     private let configured: [Backend]
-    /// Those that the cluster named last.
+    /// The masters that the cluster named last.
     private let known: [Backend]
     private let files: NodeFiles
 

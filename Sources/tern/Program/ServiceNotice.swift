@@ -7,8 +7,8 @@ enum ServiceNotice {
     private static let variable = "NOTIFY_SOCKET"
     private static let sendSecondsMax = 5
 
-    /// The socket's name; nil: nobody waits for notices. Programs that this one starts must not speak for it, so the
-    /// variable is removed.
+    /// The name of the notification socket; nil if no service manager listens. The variable is removed, so that child
+    /// processes do not send notices for this one.
     private static let socketName: String? = {
         guard let name = getenv(variable).map({ String(cString: $0) }), !name.isEmpty else { return nil }
         unsetenv(variable)

@@ -2,7 +2,7 @@
 import API
 
 enum Access {
-    /// nil when the field is not there.
+    /// The value of a field; nil if it is absent.
     static func field(_ name: String, of value: CELValue, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         switch value {
         case .map(.data(let object, let schema)):
@@ -24,7 +24,7 @@ enum Access {
         }
     }
 
-    /// nil when there is no such element or member.
+    /// The element or member at `key`; nil if there is none.
     static func element(_ key: CELValue, of value: CELValue, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         if case .string(let name) = key { return try field(name, of: value, &frame) }
         switch value {

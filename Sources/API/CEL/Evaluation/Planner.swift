@@ -9,7 +9,7 @@ struct Plan {
     let run: Step
     /// The value, if it is known before the evaluation.
     var constant: CELValue?
-    /// For a selection: the evaluation without the price of the whole selection.
+    /// For a field selection: the same evaluation without the cost of the whole selection.
     var bare: Step?
 
     init(_ run: @escaping Step, bare: Step? = nil) {

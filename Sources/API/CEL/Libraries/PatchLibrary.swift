@@ -16,7 +16,8 @@ enum PatchLibrary {
         name == "Object" || name == "JSONPatch" || name.hasPrefix("Object.") ? .object(name) : nil
     }
 
-    /// nil for a type of another library; within it nil for an unknown field.
+    /// The type of a field. The outer optional is nil for a type of another library, the inner one for an unknown
+    /// field.
     static func fieldType(_ field: String, of type: String) -> CELType?? {
         if type != "JSONPatch" { return self.type(type) == nil ? nil : .some(.dynamic) }
         let fields: [String: CELType] = ["op": .string, "path": .string, "from": .string, "value": .dynamic]
@@ -37,7 +38,7 @@ extension CELValue {
 }
 
 extension CELStructure {
-    /// Kubernetes' message if a type name contradicts its field (`Object{spec: Object.status{}}`); nil: none does.
+    /// Kubernetes' message if a type name contradicts its field (`Object{spec: Object.status{}}`); otherwise nil.
     package var typeMismatch: String? {
         if typeName == "JSONPatch" {
             guard case .structure(let inner) = field("value") else { return nil }

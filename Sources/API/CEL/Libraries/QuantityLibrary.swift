@@ -19,7 +19,7 @@ enum QuantityLibrary {
         return a < b ? -1 : a == b ? 0 : 1
     }
 
-    /// nil when the amount is no whole number of 64 bits.
+    /// The quantity as an integer; nil if it is not a whole number.
     private static func whole(_ value: CELValue) throws(CELFailure) -> Int64? {
         let quantity = try quantity(value)
         return quantity.isWhole ? quantity.value : nil

@@ -49,7 +49,7 @@ enum TextFormat {
         return written
     }
 
-    /// nil for an unknown verb.
+    /// Formats a value for one verb; nil if the verb is unknown.
     private static func write(_ value: CELValue, _ verb: Unicode.Scalar, _ digits: Int) throws(CELFailure) -> String? {
         switch verb {
         case "s": return try string(value)
@@ -72,7 +72,7 @@ enum TextFormat {
         CELFailure("error during formatting: \(message), was given \(value.runtimeType.name)")
     }
 
-    /// The reason why a clause accepts no value of a type; nil: it may accept one.
+    /// The error if a verb accepts no value of this type; nil if it may accept one.
     static func refusal(_ verb: Unicode.Scalar, _ type: CELType) -> String? {
         let numbers: Set<CELType> = [.int, .uint]
         let wanted: (types: Set<CELType>, message: String)

@@ -4,7 +4,7 @@ import API
 import Synchronization
 
 enum TimeZones {
-    /// The most zones that are cached; there are about 600 names.
+    /// The maximum number of cached zones; there are about 600 names.
     private static let keptMax = 1000
     private static let known = Mutex<[String: ZoneRules]>([:])
 

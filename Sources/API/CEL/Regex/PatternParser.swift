@@ -87,7 +87,7 @@ struct PatternParser {
         return .set(set)
     }
 
-    /// nil for a group that only changes the flags.
+    /// Parses one atom; nil for a group that only changes the flags.
     private mutating func atom() throws(CELFailure) -> PatternNode? {
         let scalar = text[at]
         switch scalar {

@@ -124,7 +124,7 @@ final class Expression {
         }
     }
 
-    /// `a.b.c`; nil: the expression contains more than names.
+    /// The expression as a dotted name such as `a.b.c`; nil if it contains more than names.
     var qualifiedName: String? {
         switch kind {
         case .name(let name): name

@@ -84,7 +84,7 @@ extension Parser {
         return Expression(.select(operand, field: field, isTest: true), at: make.offset)
     }
 
-    /// The names of a fold's variables; nil: a mistake was reported.
+    /// The names of a fold's variables; nil after an error was reported.
     private mutating func variables(_ arguments: ArraySlice<Expression>, _ message: String) -> [String]? {
         var names: [String] = []
         for argument in arguments {

@@ -82,7 +82,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// Each issue with its line and a mark below the place, in upstream's format.
     package var description: String { verdict ?? issues.map(text).joined(separator: "\n") }
 
-    /// The text in Kubernetes' refusals of objects.
+    /// The message that Kubernetes shows when it rejects the object with this expression.
     package var detail: String { verdict ?? "compilation failed: \(description)" }
 
     private func text(_ issue: CELIssue) -> String {

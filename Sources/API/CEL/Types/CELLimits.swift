@@ -17,12 +17,13 @@ package enum CELLimits {
     /// The size of the largest request, from which the size of unlimited data is estimated.
     package static let requestBytesMax: Int64 = 3 * 1024 * 1024
 
-    /// The most characters of an expression.
+    /// The maximum length of an expression, in characters.
     static let textMax = 100_000
     /// The deepest nesting of an expression.
     static let depthMax = 250
-    /// The most elementary steps of one call, such as reading a character or comparing a value. A call with more steps
-    /// is interrupted. Some functions cost one unit whatever the size of their arguments is.
+    /// The maximum number of elementary steps of one call, such as reading a character or comparing a value. A call
+    /// with more is interrupted. It is needed because some functions cost one unit whatever the size of their
+    /// arguments.
     static let stepsMax = 1_000_000_000
     /// The largest text or list that one function may create, in bytes or elements.
     static let resultMax = 64 * 1024 * 1024

@@ -18,7 +18,7 @@ package struct CELTimestamp: Sendable {
         self.offsetMinutes = offsetMinutes
     }
 
-    /// nil outside the range.
+    /// A timestamp; nil if `seconds` is outside `secondsRange`.
     package init?(seconds: Int64, nanoseconds: Int32 = 0) {
         guard Self.secondsRange.contains(seconds) else { return nil }
         self.init(unchecked: seconds, nanoseconds)
@@ -94,9 +94,9 @@ extension CELTimestamp: Hashable, Comparable {
 /// The date and the time of day at a point in time, in one time zone.
 struct CalendarFields {
     let year: Int64
-    /// Counted from 1.
+    /// The month and the day of the month, counted from 1.
     let month: Int64, day: Int64
-    /// Counted from 0; the week begins on Sunday.
+    /// The day of the year and of the week, counted from 0. The week begins on Sunday.
     let dayOfYear: Int64, dayOfWeek: Int64
     let hour: Int64, minute: Int64, second: Int64
 

@@ -10,7 +10,7 @@ package final class BoltReader {
     private let root: UInt64
     private var visits = 0
 
-    /// `bytes`: how much of the file is the database; nil: all of it.
+    /// Opens a database in the first `bytes` of the file, or in the whole file if that is nil.
     package init(path: String, bytes: Int? = nil) throws(BoltError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw BoltError("\(path): \(String(cString: strerror(errno)))") }
@@ -33,7 +33,8 @@ package final class BoltReader {
 
     deinit { munmap(UnsafeMutableRawPointer(mutating: base.baseAddress), base.count) }
 
-    /// Every key of a bucket in order; false: there is no such bucket. The body returns false to stop.
+    /// Calls the body for every key of a bucket in order, until it returns false. Returns false if there is no such
+    /// bucket.
     @discardableResult
     package func forEach(
         _ bucket: String, _ body: (_ key: [UInt8], _ value: [UInt8]) throws -> Bool

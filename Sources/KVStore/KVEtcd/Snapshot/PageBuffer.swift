@@ -47,7 +47,7 @@ final class PageBuffer {
         put(UInt32(clamping: overflow))
     }
 
-    /// Appends a record of so many bytes; false: `write` wrote fewer or more.
+    /// Appends a record of the given size. Returns false if `write` wrote a different number of bytes.
     @inline(__always)
     func record(_ bytes: Int, _ write: (inout RecordWriter) -> Void) -> Bool {
         grow(by: bytes)

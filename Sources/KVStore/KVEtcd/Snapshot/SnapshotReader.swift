@@ -28,7 +28,7 @@ package struct SnapshotContents: Sendable {
     package var bytes = 0
 }
 
-/// Where to restore to.
+/// The point in history to restore.
 package enum SnapshotTarget: Sendable {
     case latest
     case revision(Revision)
@@ -40,7 +40,7 @@ extension SnapshotContents {
     private static let digestBytes = 32
     private static let alignment = 512
 
-    /// `isChecked`: the file must end with its digest.
+    /// Reads a snapshot file. With `isChecked`, it must end with its digest.
     package init(path: String, target wish: SnapshotTarget = .latest, isChecked: Bool = true) throws {
         bytes = try SnapshotContents.verify(path, isChecked: isChecked, &digest)
         let file = try BoltReader(path: path, bytes: bytes)

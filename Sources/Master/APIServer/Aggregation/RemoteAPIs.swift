@@ -83,7 +83,7 @@ final class RemoteAPIs: Sendable {
         loop?.cancel()
     }
 
-    /// `client` writes the conditions from now on; nil: this master does not lead.
+    /// Makes `client` write the conditions from now on. It is nil when this master does not lead.
     func lead(_ client: (any ObjectClient)?) {
         state.withLock { state in
             state.writer = client

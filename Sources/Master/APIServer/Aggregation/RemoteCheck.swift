@@ -55,8 +55,8 @@ struct RemoteCheck: Sendable {
             )
     }
 
-    /// Requests the server's resources of its version. `known`: what it had before; a document that has not changed
-    /// since is not requested again.
+    /// Fetches the resources of an aggregated server's version. `known` is the previous result; an unchanged document
+    /// is not fetched again.
     func ask(_ api: RemoteAPI, _ known: RemoteVersion, _ view: KVView) async throws(RemoteCheckError) -> Found {
         let list = try await get(api, api.path, view)
         guard let rows = list["resources"]?.array else {

@@ -7,9 +7,9 @@ import Synchronization
 
 /// One event on its way to one backend.
 struct AuditEntry: Sendable {
-    /// nil for a placeholder that only holds a waiting request's position in the queue.
+    /// The event; nil for a placeholder that only holds a waiting request's position in the queue.
     let record: AuditRecord?
-    /// Called once: whether the backend has the event.
+    /// Called once, with whether the backend has stored the event.
     let done: (@Sendable (Bool) -> Void)?
 }
 

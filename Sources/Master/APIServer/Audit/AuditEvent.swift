@@ -169,7 +169,7 @@ final class AuditRecord: Sendable {
         }
     }
 
-    /// The text, without the bodies if it is longer than `bytesMax`; nil: it is too long without them, too.
+    /// The serialized event, without its bodies if it is longer than `bytesMax`; nil if it is still too long.
     func text(bytesMax: Int) -> [UInt8]? {
         if text.count <= bytesMax { return text }
         let short = event.truncated.text

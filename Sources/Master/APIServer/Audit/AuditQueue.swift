@@ -11,9 +11,10 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         case rest
     }
 
-    /// Bytes of waiting events. Beyond it, new events are dropped in the mode `batch`, and new requests wait otherwise.
+    /// The size limit of the queue. Beyond it, new events are dropped in the mode `batch`, and new requests wait
+    /// otherwise.
     private static var bytesMax: Int { 64 << 20 }
-    /// The most events of one delivery in the blocking modes.
+    /// The maximum number of events in one delivery in the blocking modes.
     private static var blockingBatchMax: Int { 1000 }
 
     private let delivery: AuditDelivery

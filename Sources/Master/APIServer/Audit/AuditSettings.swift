@@ -36,7 +36,7 @@ package struct AuditDelivery: Sendable, Hashable {
     package var batchWaitSeconds = 30.0
     /// The rate limit for batches; nil sends them as fast as the backend accepts them.
     package var throttle: Throttle?
-    /// Longer events lose their bodies; nil: they keep them.
+    /// The size above which an event loses its bodies; nil for no limit.
     package var eventBytesMax: Int?
     package var batchBytesMax = 10 << 20
 

@@ -70,7 +70,7 @@ final class AuditTrail: Sendable {
     /// Stores the Status of the response, which is recorded at every audit level.
     func take(status: JSON) { state.withLock { $0.event.status = status } }
 
-    /// The request was refused before it had an exchange; `send` sends the refusal.
+    /// Records a request that was rejected before it had an exchange. `send` sends the error response.
     func refused(_ error: StatusError, send: @escaping @Sendable () -> Void) {
         let isKnown = state.withLock { state in
             state.event.code = error.code

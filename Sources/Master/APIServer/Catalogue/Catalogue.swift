@@ -17,7 +17,8 @@ package final class Catalogue: Sendable {
     private let older: OpenAPIv2Base
     private let documents = Mutex(Documents())
 
-    /// `version`: the server version that the documents show. `older`: of the catalogue before.
+    /// `version` is the server version that the documents show. `older` is the previous catalogue's OpenAPI v2 cache,
+    /// which is reused if it fits.
     init(
         _ schema: SchemaTable, version: String, remote: [RemoteVersion] = [], older: OpenAPIv2Base? = nil
     ) {

@@ -14,7 +14,8 @@ package struct InProcessClient: ObjectClient {
     let feed: WatchFeed
     /// The user that the client acts as, such as `system:kube-scheduler`.
     package var user: UserInfo
-    /// Proposals do nothing unless this is the leader's term when they are appended; nil: no fence.
+    /// The leader's term that the client's writes depend on, if any. A write that is appended in another term has no
+    /// effect.
     package var fence: Term?
     /// The field manager name of the master's controllers.
     static let fieldManager = "kube-controller-manager"

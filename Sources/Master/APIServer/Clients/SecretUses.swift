@@ -7,7 +7,7 @@ import Logging
 import Synchronization
 
 final class SecretUses: Sendable {
-    /// The most Secrets that wait for a write; others are written at a later use.
+    /// The maximum number of Secrets that wait for a write; others are written at a later use.
     private static let pendingMax = 64
     private let pending = Mutex<Set<Identification.Secret>>([])
 

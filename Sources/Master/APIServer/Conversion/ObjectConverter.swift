@@ -16,9 +16,9 @@ struct StoredItem: Sendable {
 }
 
 final class ObjectConverter: Sendable {
-    /// The most objects in one call.
+    /// The maximum number of objects in one call.
     static let callObjectsMax = 500
-    /// The most stored bytes in one call; a single larger object is converted alone.
+    /// The limit on the stored bytes in one call; a single larger object is converted alone.
     static let callBytesMax = 4 << 20
     static let answerBytesMax = 64 << 20
     static let timeout: TimeAmount = .seconds(30)
@@ -50,7 +50,7 @@ final class ObjectConverter: Sendable {
     private let state = Mutex(State())
     private let webhooks: WebhookClient?
 
-    /// `webhooks` nil: this server calls no webhooks.
+    /// `webhooks` is nil if this server calls no webhooks.
     init(_ webhooks: WebhookClient?) { self.webhooks = webhooks }
 
     /// Whether the webhook must convert the object before it can be shown as `resource`.

@@ -127,7 +127,7 @@ extension Discovery {
         return ["name": .string(group.name), "versions": .array(versions), "preferredVersion": versions.first ?? nil]
     }
 
-    /// Nil when the group has no such version.
+    /// The APIResourceList of a group version; nil if the group has no such version.
     func resourceList(_ group: String, _ version: String) -> JSON? {
         let found = resources(group, version)
         if found.isEmpty { return nil }

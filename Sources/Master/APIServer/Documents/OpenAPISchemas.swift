@@ -9,7 +9,7 @@ struct OpenAPISchemas {
 
     private let customForm: CustomSchemaForm
 
-    /// `isV2`: custom resources in the form of OpenAPI v2.
+    /// With `isV2`, custom resources are described in the form of OpenAPI v2.
     init(_ schema: SchemaTable, isV2: Bool = false) {
         self.schema = schema
         customForm = CustomSchemaForm(isV2: isV2)

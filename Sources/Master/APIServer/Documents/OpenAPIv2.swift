@@ -44,7 +44,7 @@ enum OpenAPIv2 {
         return (JSONObject(uniqueMembers: paths), JSONObject(uniqueMembers: custom.members + more))
     }
 
-    /// `custom`: the definitions that already have the form of v2.
+    /// Converts schemas to v2 definitions. Those named in `custom` already have that form.
     private static func definitions(_ schemas: JSON, _ custom: Set<String>) -> JSON {
         let members = (schemas.object ?? [:]).map { member in
             if custom.contains(member.key) { return member }

@@ -10,7 +10,8 @@ struct RemoteDocument: Sendable, Hashable {
     /// Identifies the content.
     let hash: String
 
-    /// `path`: that of the version. The parameters that a document shares between paths are written into each.
+    /// Extracts the part of a document below `path`, the path of an API version. Shared parameters are copied into each
+    /// path that uses them.
     init(_ document: JSON, below path: String) {
         let parameters = document["parameters"] ?? [:]
         let all = (document["paths"]?.object ?? [:]).filter { $0.key == path || $0.key.hasPrefix(path + "/") }

@@ -52,7 +52,7 @@ final class FlowControl: Sendable {
     private let isReading = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
-    /// `seats`: the sum over all levels. The default objects apply until the store is read.
+    /// `seats` is the total for all priority levels. The default objects apply until the store is read.
     init(seats: Int) {
         self.seats = seats
         replace(levels: [], schemas: [])

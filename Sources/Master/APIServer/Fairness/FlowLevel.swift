@@ -67,7 +67,7 @@ final class FlowLevel: Sendable {
                 settings: settings))
     }
 
-    /// A seat for a request that need not wait; nil: it has to wait.
+    /// Takes a free seat; nil if the request has to wait.
     func takeFree(_ route: FlowRoute, width: Int) -> FlowSeat? {
         let now = MonotonicTime.seconds()
         let isSeated = state.withLock { state -> Bool in
@@ -191,7 +191,7 @@ extension FlowLevel {
         }
     }
 
-    /// The most seats for one request, so that a list leaves room for others.
+    /// The maximum number of seats for one request, so that a list leaves room for others.
     var widthMax: Int {
         state.withLock { state in
             let nominal = state.limits.nominal

@@ -12,9 +12,9 @@ final class FlowPlan: Sendable {
 
     private static let knownMax = 4096
 
-    /// Sorted by precedence; the last one matches every request.
+    /// The routes, sorted by precedence. The last one matches every request.
     let routes: [FlowRoute]
-    /// Sorted by name, including deleted levels that still finish requests.
+    /// The priority levels, sorted by name, including deleted ones that still finish requests.
     let levels: [FlowLevel]
     private let known = Mutex<[String: Known]>([:])
 

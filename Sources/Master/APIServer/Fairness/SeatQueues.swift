@@ -12,7 +12,7 @@ package struct SeatQueues: Sendable {
         /// The number of queues. With 0, a request that finds no free seat is rejected.
         package var queues = 0
         package var hand = 0
-        /// The most requests that may wait in one queue.
+        /// The maximum number of requests that may wait in one queue.
         package var lengthMax = 0
         /// More queues cost time and improve nothing.
         package static let queuesMax = 1024
@@ -36,7 +36,7 @@ package struct SeatQueues: Sendable {
 
     package enum Arrival: Sendable, Equatable {
         case seated
-        /// `length`: the length of the queue, including this request.
+        /// The request waits in a queue whose length, including this request, is `length`.
         case queued(Ticket, length: Int)
         case refused(Refusal)
     }

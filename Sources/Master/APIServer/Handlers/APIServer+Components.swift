@@ -13,7 +13,7 @@ enum ComponentHealth {
         ("controller-manager", "kube-controller-manager"), ("scheduler", "kube-scheduler"), ("etcd-0", nil)
     ]
 
-    /// `problem`: why the store has no leader; nil when it has one.
+    /// The ComponentStatus of one component. `problem` is the reason why the store has no leader, if it has none.
     static func status(_ name: String, lease: String?, isHeld: Bool, problem: String?) -> JSON {
         let error = problem ?? (isHeld ? "" : "no master holds the Lease kube-system/\(lease ?? "")")
         var condition: JSON = ["type": "Healthy", "status": error.isEmpty ? "True" : "False"]

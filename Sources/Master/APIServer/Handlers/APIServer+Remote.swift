@@ -9,7 +9,7 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Passes the request on; false: it belongs to this server.
+    /// Forwards a request to an aggregated API server. Returns false if it belongs to this server.
     func respondRemote(_ exchange: Exchange) -> Bool {
         guard let api = remote.api(for: exchange.path.path) else { return false }
         forward(exchange, to: api)

@@ -7,11 +7,11 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// The most kubelets that one request asks at the same time.
+    /// The maximum number of kubelets that one request queries concurrently.
     private static let kubeletsAskedMax = 32
     private static let summaryTime = TimeAmount.seconds(5)
 
-    /// Answers requests for `metrics.k8s.io`; false: the request has another path.
+    /// Answers requests for `metrics.k8s.io`. Returns false for any other path.
     func respondUsage(_ exchange: Exchange) -> Bool {
         let path = exchange.path.path
         guard let kubelets, path == UsageAPI.path || path.hasPrefix(UsageAPI.path + "/") else { return false }

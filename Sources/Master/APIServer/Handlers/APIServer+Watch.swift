@@ -14,7 +14,7 @@ enum WatchStart: Sendable {
     case objects(Freshness)
     case after(Revision)
 
-    /// Throws Kubernetes' refusals for invalid numbers.
+    /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.
     static func of(_ query: ListQuery) throws(StatusError) -> WatchStart {
         guard let freshness = Freshness.parse(query.resourceVersion) else {
             throw Status.badRequest("invalid resource version: \(Freshness.badNumber(query.resourceVersion))")

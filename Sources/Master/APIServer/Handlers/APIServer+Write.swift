@@ -41,7 +41,7 @@ extension APIServer {
         }
     }
 
-    /// Like the above, but cancels the work when the client disconnects, because the client may have retried on another
+    /// Like `run`, but cancels the work when the client disconnects, because the client may have retried on another
     /// master.
     func runWrite(_ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void) {
         let task = run(exchange, work)

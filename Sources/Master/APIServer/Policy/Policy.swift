@@ -15,17 +15,17 @@ package struct PolicyConfiguration: Sendable {
     package var issuer: String
     /// Issuers whose tokens are accepted besides.
     package var furtherIssuers: [String] = []
-    /// Where relying parties find the keys; nil: below the issuer.
+    /// The URL at which relying parties find the keys; nil for the default below the issuer.
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year.
     package var extendsTokens = true
-    /// The audiences of the API; empty: the issuers.
+    /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String]
     package var network: ServiceNetwork
     /// Bearer tokens that stand for users (the development cluster's, tests').
     package var staticTokens: [String: UserInfo]
     var isAnonymousAllowed: Bool
-    /// The paths that anonymous clients may ask for, when they are allowed at all; empty: every one.
+    /// The paths that anonymous clients may request, if they are allowed at all; empty for every path.
     var anonymousPaths: Set<String> = []
     /// Tokens of external issuers.
     package var outsideTokens: OpenIDTokens?

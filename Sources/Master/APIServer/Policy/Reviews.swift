@@ -85,7 +85,7 @@ package struct Reviews: Sendable {
 extension Reviews {
     private static let group = "authorization.k8s.io"
 
-    /// `user` nil: the review names the user.
+    /// Answers an access review for `user` or, if that is nil, for the user in its spec.
     private func access(
         _ object: JSON, user: UserInfo?, namespace: String?, _ reader: any ObjectReader
     )

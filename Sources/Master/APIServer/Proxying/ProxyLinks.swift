@@ -31,7 +31,7 @@ package struct ProxyLinks: Sendable {
         /// The path, including the query and the fragment.
         var path: Substring
 
-        /// nil for links without a host and path (`mailto:`, `javascript:`).
+        /// Splits a link; nil if it has no host and path (`mailto:`, `javascript:`).
         init?(_ link: String) {
             var rest = link[...]
             if let colon = rest.firstIndex(where: { ":/?#".contains($0) }), rest[colon] == ":" {

@@ -7,7 +7,7 @@ struct ProxyName: Hashable, Sendable {
     var port = ""
     var isSecure = false
 
-    /// nil for any other shape, an empty name or an unknown scheme.
+    /// Parses `[scheme:]name[:port]`; nil for any other form, an empty name or an unknown scheme.
     init?(_ text: String) {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
         switch parts.count {

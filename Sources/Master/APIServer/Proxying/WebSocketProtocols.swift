@@ -45,7 +45,7 @@ struct ChannelCodec: Sendable {
 
     init(_ name: String) { isText = name.contains("base64.") }
 
-    /// nil for an invalid message.
+    /// Splits a message into its channel and data; nil if it is invalid.
     func decode(_ message: ByteBuffer) -> (channel: UInt8, bytes: ByteBuffer)? {
         var rest = message
         guard let first: UInt8 = rest.readInteger() else { return nil }

@@ -4,7 +4,7 @@
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
-    /// False for `/api`, `/apis/apps/v1`, `/version`, ...: RBAC then matches the path.
+    /// Whether the path names a resource. For others, such as `/api` or `/version`, RBAC matches the path itself.
     package var isResource: Bool
     package var verb: String
     package var path: String
@@ -85,7 +85,7 @@ package struct RequestPath: Sendable, Hashable {
         }
     }
 
-    /// The namespace to look in: a Namespace object itself lies at cluster scope.
+    /// The namespace that contains the object. It is nil for a Namespace object, which is cluster-scoped.
     package var scope: String? { isBelowNamespace ? namespace : nil }
 
     private static func percentDecoded(_ piece: Substring) -> String? {

@@ -35,7 +35,7 @@ extension Refusals {
         Status.notAcceptable(["application/json", "application/vnd.kubernetes.protobuf"].map { "\($0);stream=watch" })
     }
 
-    /// `streams`: the path can be watched too.
+    /// The 406 error for an Accept header. `streams` says that the path can also be watched.
     static func notAcceptable(_ refusal: Representation.Refusal, streams: Bool = false) -> StatusError {
         switch refusal {
         case .noForm: return Status.notAcceptable(Encoding.mediaTypes)

@@ -102,7 +102,7 @@ struct Renderer: Sendable {
             listTree(objects.map { $0.tree(resource) }, meta, resource, representation.form, rows), representation)
     }
 
-    /// Nil when the answer is not in protobuf, or needs trees.
+    /// The transcoder from stored JSON to protobuf; nil if the response is not protobuf or needs parsed objects.
     private func protobuf(_ resource: ResourceSchema, _ asked: Representation, isList: Bool) -> StoredProtobuf? {
         guard asked.encoding == .protobuf else { return nil }
         switch (asked.form, isList) {

@@ -11,7 +11,8 @@ final class RequestDurations: Sendable {
     /// Upstream's second family begins with the bucket of 0.05 s.
     private static let joinedBuckets = 3
 
-    /// For requests with the same labels: how many fall into another bucket without their waiting time, and that time.
+    /// For requests with the same labels: the change of each bucket's count when waiting time is subtracted, and the
+    /// total waiting time.
     private struct Correction {
         var buckets = [Int64](repeating: 0, count: RequestDurations.buckets.count)
         var seconds = 0.0
@@ -32,7 +33,8 @@ final class RequestDurations: Sendable {
         registry.onCollect { [weak self] in self?.compute(own) }
     }
 
-    /// `labels`: those of the first family, with `dry_run` as the second.
+    /// Records a request's duration and waiting time. `labels` are those of the first metric family, where `dry_run` is
+    /// the second label.
     func observe(_ seconds: Double, waited: Double, _ labels: [String]) {
         whole.observe(seconds, labels)
         guard waited > 0 else { return }

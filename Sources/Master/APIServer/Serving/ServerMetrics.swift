@@ -105,8 +105,8 @@ final class RequestObserver: Sendable {
     /// The client went away before it was answered.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
-    /// A stream began: it counts as in progress until the returned closure is called. `status`: the code of another
-    /// server's answer; nil: the stream is granted.
+    /// Records the start of a stream, which counts as in progress until the returned closure is called. `status` is the
+    /// code of another server's response, or nil if this server grants the stream.
     func streams(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
         let labels = Labels(exchange).list
         let metrics = metrics

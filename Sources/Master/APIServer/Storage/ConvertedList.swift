@@ -15,7 +15,7 @@ struct ConvertedList: Sendable {
     }
 
     private(set) var entries: [Entry] = []
-    /// Nil when the list is complete.
+    /// The position at which the list continues; nil if it is complete.
     private(set) var next: [UInt8]?
     private(set) var remaining: Int?
 

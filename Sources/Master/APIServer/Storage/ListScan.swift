@@ -42,7 +42,7 @@ struct ListScan {
     struct Result {
         var objects: [FeedObject] = []
         var storedBytes = 0
-        /// Nil when the list is complete.
+        /// The position at which the list continues; nil if it is complete.
         var next: [UInt8]?
         /// The number of objects after this page; nil with selectors.
         var remaining: Int?

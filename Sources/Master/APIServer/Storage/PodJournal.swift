@@ -15,7 +15,7 @@ struct PodWrite: Sendable {
     var user: String
     /// The client as the owner of the pod's fields: `kubectl-run`.
     var manager: String
-    /// The ID of the request; nil: a loop of this master wrote.
+    /// The ID of the request; nil for a write by one of this master's control loops.
     var request: String?
     var began: Double
     var marks: WriteTimes.Marks

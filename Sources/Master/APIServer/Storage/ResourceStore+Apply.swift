@@ -103,7 +103,7 @@ extension ResourceStore {
             hasStatus: hasStatus(call), now: Timestamp.text(call.consultation.now(now)))
     }
 
-    /// The owners after an ordinary write; nil: none are kept.
+    /// The `managedFields` after an ordinary write; nil if none are tracked.
     func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields? {
         if let managed = call.managed { return managed }
         let existing = ManagedFields(old?["metadata", "managedFields"]) ?? ManagedFields()

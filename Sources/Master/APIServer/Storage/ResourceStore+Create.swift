@@ -50,7 +50,7 @@ extension ResourceStore {
         return outcome
     }
 
-    /// System metadata of a new object; what clients may not choose is overwritten.
+    /// Sets the system metadata of a new object, overwriting the fields that clients may not choose.
     private func stamped(_ given: JSON, _ call: WriteCall, uid: String) -> JSON {
         var object = given
         object["metadata", "uid"] = .string(uid)
@@ -62,8 +62,7 @@ extension ResourceStore {
         return object
     }
 
-    /// A PUT or an apply that creates: as `create`, inside the plan of the update. The user needs the right to create
-    /// as well.
+    /// Plans a PUT or an apply that creates the object. The user also needs permission to create.
     func planUpsertCreate(_ given: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
         var call = given
         call.attributes.verb = "create"

@@ -94,7 +94,7 @@ extension ResourceStore {
         return (found, read.view.revision)
     }
 
-    /// The first refusal ends the work.
+    /// Deletes the objects concurrently. After the first error it starts no more deletions, and returns that error.
     private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> StatusError? {
         await withTaskGroup(of: StatusError?.self) { group in
             var rest = calls[...]

@@ -6,7 +6,7 @@ import KVCore
 import Objects
 
 extension ResourceStore {
-    /// The same time that kube-apiserver's admission waits for the ServiceAccount.
+    /// How long a create waits for the objects that it needs; as long as kube-apiserver waits for a ServiceAccount.
     static let needsWaitedFor = Duration.seconds(2)
 
     func waitForNeeds(_ call: WriteCall, _ object: JSON) async {

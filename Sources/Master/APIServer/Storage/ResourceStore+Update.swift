@@ -6,11 +6,11 @@ import KVCore
 import Kinds
 import Objects
 
-/// Makes the new object out of the stored one (nil: absent). Throws a refusal.
+/// Computes the new object from the stored one, which is nil if it does not exist. Throws to reject the write.
 typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> JSON
 
 extension ResourceStore {
-    /// Replaces the object (or a subresource of it) by what `transform` makes.
+    /// Replaces the object (or a subresource of it) with the result of `transform`.
     func update(_ given: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome {
         let call = await leased(given)
         return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in

@@ -101,7 +101,7 @@ package struct ResourceStore: Sendable {
 package struct WriteCall: Sendable {
     var attributes: RequestAttributes
     package var resource: ResourceSchema
-    /// Nil for cluster-scoped kinds.
+    /// The namespace; nil for cluster-scoped kinds.
     var namespace: String?
     package var name: String
     package var subresource = ""

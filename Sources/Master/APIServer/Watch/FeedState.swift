@@ -136,7 +136,7 @@ struct FeedState {
     var revision: Revision = .zero
     /// The watches of this process get a bookmark once this revision was published.
     var requestedBookmark: Revision?
-    /// nil before the start and after the end.
+    /// Follows the store; nil before the feed starts and after it ends.
     var follower: StoreFollower?
     /// Whether the events since the last revision are known.
     var isFollowing = false

@@ -6,7 +6,8 @@ import NIOCore
 import Objects
 
 final class WatchConversion {
-    /// The most events that may wait. Beyond it the watch ends, and the client resumes from its last resourceVersion.
+    /// The maximum number of waiting events. Beyond it the watch ends, and the client resumes from its last
+    /// resourceVersion.
     static let waitingMax = 10_000
     /// Events that are converted together.
     static let partMax = 500
@@ -20,7 +21,7 @@ final class WatchConversion {
     private var waiting: [FeedEvent] = []
     private var isRunning = false
     private var isEnded = false
-    /// Takes converted events; false: it takes no more.
+    /// Receives the converted events, and returns false when it accepts no more.
     private let pass: (FeedEvent) -> Bool
     private let fail: (StatusError) -> Void
 

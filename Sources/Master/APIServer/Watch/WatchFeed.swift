@@ -10,7 +10,8 @@ import Logging
 import NIOCore
 import Objects
 
-/// Where a watcher's events go. Called on the feed's event loop; answers false when the watcher takes no more.
+/// The receiver of a watcher's events. Called on the feed's event loop; `deliver` returns false when the watcher
+/// accepts no more.
 protocol WatchSink: AnyObject, Sendable {
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool
     func bookmark(_ revision: Revision)
@@ -26,7 +27,7 @@ struct WatchSubscription: Sendable {
     /// Events after this revision.
     var after: Revision
     var wantsBookmarks: Bool
-    /// Nil = open end.
+    /// The duration of the watch; nil for no limit.
     var timeoutSeconds: Int?
     /// Converts objects that are stored in another version; nil: they are shown as they are.
     var converting: ResourceStore?

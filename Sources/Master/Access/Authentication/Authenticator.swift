@@ -10,7 +10,7 @@ package struct Authenticator: Sendable {
 
     package enum TokenResult: Sendable {
         case user(Identification, audiences: [String])
-        /// The reasons of a refusal, for the answer to a TokenReview.
+        /// The token is invalid, for these reasons. A TokenReview shows them.
         case refused([String])
     }
 

@@ -29,7 +29,7 @@ package struct Credentials: Sendable, Hashable {
     package var path = ""
     private var impersonationNames: [String] = []
     private var impersonationValues: [String] = []
-    /// Seconds since 1970.
+    /// The time of the request, in seconds since 1970.
     package var now: Double
 
     package init(

@@ -110,7 +110,7 @@ package struct TokenIssuer: Sendable {
         }
     }
 
-    /// `/.well-known/openid-configuration`
+    /// The document at `/.well-known/openid-configuration`.
     package func openIDConfiguration() -> JSON {
         [
             "issuer": .string(issuer), "jwks_uri": .string(jwksURI),

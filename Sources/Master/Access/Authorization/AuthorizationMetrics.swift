@@ -19,7 +19,7 @@ struct AuthorizationMetrics: Sendable {
             labels: ["name", "result"])
     }
 
-    /// `result`: success, canceled, timeout or error.
+    /// Records a webhook call. `result` is success, canceled, timeout or error.
     func note(_ webhook: String, _ result: String, seconds: Double) {
         calls.add(1, [webhook, result])
         durations.observe(seconds, [webhook, result])

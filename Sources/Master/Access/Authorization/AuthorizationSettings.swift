@@ -26,7 +26,7 @@ package struct AuthorizationSettings: Sendable {
         steps.compactMap { if case .webhook(let rules) = $0 { rules } else { nil } }
     }
 
-    /// Nothing but Node and RBAC: what a master does without any settings.
+    /// Whether these are the default settings: only Node and RBAC.
     package var isPlain: Bool {
         guard !isFromFile, steps.count == 2, case .node = steps[0], case .roles = steps[1] else { return false }
         return true
@@ -88,7 +88,7 @@ extension AuthorizationSettings {
         if !issues.isEmpty { throw Problem(issues) }
     }
 
-    /// `seen`: the names, and the types that may stand only once.
+    /// Reads one authorizer's entry. `seen` collects the names, and the types that may occur only once.
     private mutating func read(_ entry: JSON, at path: FieldPath, _ seen: inout Set<String>, _ issues: inout Issues) {
         let (type, name) = (entry[text: "type"], entry[text: "name"])
         if type.isEmpty { return issues.required(path["type"]) }

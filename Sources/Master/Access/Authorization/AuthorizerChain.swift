@@ -18,7 +18,7 @@ package final class AuthorizerChain: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
 
-    /// `servers`: the webhooks' servers, by the paths of their kubeconfigs.
+    /// `servers` holds the webhooks' servers by the paths of their kubeconfigs.
     package init(
         _ settings: AuthorizationSettings, servers: [String: AuthorizationServer], metrics: MetricsRegistry,
         group: any EventLoopGroup, logger: Logger

@@ -43,7 +43,7 @@ package struct Escalation: Sendable {
         !(role["aggregationRule", "clusterRoleSelectors"]?.elements ?? []).isEmpty
     }
 
-    /// Whether an update changes no more than what the garbage collector writes.
+    /// Whether an update changes only the fields that the garbage collector writes.
     private static func isForCollectorOnly(_ write: WriteRequest) -> Bool {
         guard let old = write.old else { return false }
         return comparable(old) == comparable(write.object)

@@ -208,7 +208,7 @@ extension NodeAuthorizer {
         return refuse("can only list/watch/deletecollection resourceslices with nodeName field selector")
     }
 
-    /// NodeRestriction checks what a kubelet asks for.
+    /// Authorizes a node's access to PodCertificateRequests. NodeRestriction checks their content.
     private func podCertificate(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {

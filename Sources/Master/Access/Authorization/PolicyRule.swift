@@ -64,7 +64,7 @@ extension PolicyRule {
         wanted.flatMap(\.atoms).filter { atom in !owned.contains { $0.covers(atom) } }
     }
 
-    /// The most single permissions into which one rule is split; a rule with more is compared as a whole.
+    /// The maximum number of single permissions into which a rule is split; a rule with more is compared as a whole.
     static let atomsMax = 10_000
 
     private var isHuge: Bool {

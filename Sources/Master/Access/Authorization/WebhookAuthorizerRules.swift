@@ -8,7 +8,7 @@ package struct WebhookAuthorizerRules: Sendable {
     package var name: String
     /// The timeout of one query, including retries.
     package var timeout = Duration.seconds(30)
-    /// How long answers are kept; nil: not at all.
+    /// How long the webhook's approvals are cached; nil disables the cache.
     package var authorizedTTL: Duration? = .seconds(300)
     package var unauthorizedTTL: Duration? = .seconds(30)
     /// `failurePolicy`: whether a request is refused when the webhook gives no answer. Otherwise the next authorizer

@@ -12,7 +12,7 @@ package struct Bootstrap: Sendable {
         package var dnsAddresses: [String]
         /// The port on which masters serve.
         package var apiPort: Int64
-        /// Where the addresses of services come from: one range, or one for each family.
+        /// The ranges of Service addresses: one, or one for each family.
         package var serviceRanges = ["10.96.0.0/16"]
         /// PEM of the CAs of client certificates and of the front proxy; "": they are not published.
         package var clientAuthority = ""
@@ -25,7 +25,7 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    /// The most concurrent writes.
+    /// The maximum number of concurrent writes.
     static let writesMax = 32
     let client: any ObjectClient
     let configuration: Configuration

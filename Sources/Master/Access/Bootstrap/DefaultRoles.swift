@@ -17,7 +17,7 @@ package enum DefaultRoles {
         objects(of: systemText).first { $0.name == "system:node" }.map { RoleIndex.rules($0) } ?? []
     }
 
-    /// All of them, aggregated roles with their rules.
+    /// All default roles and bindings. Aggregated roles include their rules.
     package static func objects() -> [JSON] {
         var all =
             objects(of: usersText) + objects(of: systemText) + objects(of: controllersText) + objects(of: bindingsText)

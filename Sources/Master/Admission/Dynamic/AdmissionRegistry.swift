@@ -68,7 +68,7 @@ package final class AdmissionRegistry: Sendable {
         all = Self.joined(order)
     }
 
-    /// Sorted by name; policies without a binding are left out.
+    /// Combines the compiled webhooks and policies, sorted by name. Policies without a binding are left out.
     private static func joined(_ objects: [Compiled]) -> Choice {
         var all = Choice()
         var mutating: [String: [PolicyBinding]] = [:]

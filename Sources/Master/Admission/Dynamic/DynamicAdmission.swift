@@ -44,7 +44,7 @@ package struct DynamicAdmission: Sendable {
 private struct Reinvocation: Sendable {
     /// The object after the last of them.
     var output: JSON?
-    /// Those that run again if another one changes the object.
+    /// The webhooks or policies that run again if another one changes the object.
     private var candidates: Set<String> = []
     private var due: Set<String> = []
 

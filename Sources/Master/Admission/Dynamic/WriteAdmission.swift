@@ -10,7 +10,7 @@ package struct WriteAdmission {
     private let options: JSON
     private var dynamic: DynamicAdmission?
 
-    /// `dynamic` nil: no webhook and no policy matches.
+    /// `dynamic` is nil if no webhook and no policy matches.
     package init(
         _ plugins: AdmissionChain, _ reader: any ObjectReader, _ resource: ResourceSchema, options: JSON,
         _ dynamic: DynamicAdmission?
@@ -55,7 +55,7 @@ package struct WriteAdmission {
         write.warnings += dynamic?.notes.warnings ?? []
     }
 
-    /// The client gets the warnings with a refusal too.
+    /// Adds the write's warnings to an error, so that the client gets them too.
     private func refused(_ error: StatusError, _ write: WriteRequest) -> StatusError {
         var error = error
         error.warnings += write.warnings + (dynamic?.notes.warnings ?? [])
@@ -65,7 +65,8 @@ package struct WriteAdmission {
 
 // The write in the form that webhooks and policies receive.
 extension WriteAdmission {
-    /// `isNew`: for mutating admission, a new object without the fields that the server sets.
+    /// The write as webhooks and policies see it. With `isNew`, for mutating admission, a new object lacks the fields
+    /// that the server sets.
     private func subject(_ write: WriteRequest, isNew: Bool) -> AdmissionSubject {
         var object = write.object
         if isNew && write.operation == .create {

@@ -22,7 +22,7 @@ package struct PluginChoice: Sendable, Equatable {
         case storageObjectInUseProtection = "StorageObjectInUseProtection"
     }
 
-    /// Always on: other parts of the cluster depend on them.
+    /// The plugins that cannot be disabled, because other parts of the cluster depend on them.
     private static let fixed: Set<String> = [
         "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "MutatingAdmissionPolicy",
         "MutatingAdmissionWebhook", "NamespaceExists", "NamespaceLifecycle", "NodeRestriction",

@@ -21,7 +21,7 @@ struct DeviceAdminAccess: AdmissionPlugin {
         throw Status.invalid(GroupVersionKind("resource.k8s.io", "v1", kind), write.objectName, issues.list)
     }
 
-    /// Where the write asks for admin access for the first time; specs never change.
+    /// The path of the field in which the write first asks for admin access, if any. Specs never change.
     private static func place(_ write: WriteRequest) -> FieldPath? {
         if write.attributes.subresource == "status" {
             func results(_ object: JSON?) -> [JSON] {

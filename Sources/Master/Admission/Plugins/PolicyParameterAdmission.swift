@@ -58,7 +58,8 @@ struct PolicyParameterAdmission: AdmissionPlugin {
         throw refusal(write, "spec.paramRef", text)
     }
 
-    /// Where the kind is not known the author must be allowed to read everything.
+    /// The request that the author must be allowed to make for the parameters. If their kind is unknown, it covers all
+    /// resources.
     private func request(
         _ write: WriteRequest, _ verb: String, _ kind: JSON?, _ reader: any ObjectReader
     ) -> RequestAttributes {

@@ -13,7 +13,7 @@ package struct QuotaCharge: Sendable {
     private let now: Double
     private let refuse: @Sendable (String) -> StatusError
 
-    /// Nil for writes that no quota counts: deletions, objects of the cluster, most updates.
+    /// The charge for a write; nil if no quota counts it: deletions, cluster-scoped objects and most updates.
     package init?(_ write: WriteRequest) {
         let request = write.attributes
         guard !request.namespace.isEmpty, Self.isCounted(write) else { return nil }
@@ -41,7 +41,7 @@ package struct QuotaCharge: Sendable {
         }
     }
 
-    /// The quota after this write; nil when the write does not concern it. Refuses what exceeds it.
+    /// The quota after this write; nil if the write does not affect it. Throws if the write exceeds it.
     func applied(to quota: JSON) throws(StatusError) -> JSON? {
         let scopes = QuotaScopes(quota["spec"])
         let names = (quota["status", "hard"]?.sortedMembers ?? []).map(\.key).filter {

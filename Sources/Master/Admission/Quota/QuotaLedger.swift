@@ -15,8 +15,8 @@ package final class QuotaLedger: Sendable {
         case done(Result<TxnResult, ProposeError>)
         /// The stored usage itself forbids the write.
         case refused(StatusError)
-        /// Writes in flight would exhaust the quota, or change what this write depends on. The caller must wait for
-        /// them.
+        /// Writes in flight would exhaust the quota, or change data that this write depends on. The caller must wait
+        /// for them.
         case held
     }
 
@@ -61,7 +61,7 @@ package final class QuotaLedger: Sendable {
         .prefix(Key(StoreKey.prefix(.resourceQuotas, namespace: charge.namespace)))
     }
 
-    /// Refuses what the stored usage forbids; writes nothing.
+    /// Throws if the charge exceeds a quota, given its stored usage. Writes nothing.
     package static func check(_ charge: QuotaCharge, _ view: KVView) throws(StatusError) {
         _ = try additions(charge, view, instead: [:])
     }

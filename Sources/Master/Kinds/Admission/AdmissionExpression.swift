@@ -66,7 +66,7 @@ package struct OutOfBudget: Error, Sendable {
         "validation failed due to running out of cost budget, no further validation rules will be run"
 }
 
-/// `matchConditions`: all must be true.
+/// The `matchConditions` of a webhook or policy, which must all be true.
 package struct MatchConditions: Sendable {
     package enum Outcome: Sendable, Equatable {
         case match, noMatch

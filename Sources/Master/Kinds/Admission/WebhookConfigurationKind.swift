@@ -124,7 +124,7 @@ struct WebhookConfigurationKind: StoredKind {
     }
 }
 
-/// `clientConfig`: where a webhook is.
+/// Validates a webhook's `clientConfig`.
 enum WebhookClientValidation {
     private static let form = "; desired format: https://host[/path]"
 

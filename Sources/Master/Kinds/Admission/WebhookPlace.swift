@@ -16,7 +16,7 @@ package struct WebhookPlace: Sendable, Hashable {
 
     package var service: Service?
     package var url: String
-    /// PEM; nil: the system's trust store is used.
+    /// The trusted CAs in PEM; nil for the system's trust store.
     package var authorities: String?
 
     package init(_ client: JSON?) {
@@ -30,6 +30,6 @@ package struct WebhookPlace: Sendable, Hashable {
         authorities = bundle.isEmpty ? nil : Base64.bytes(bundle).map { String(decoding: $0, as: UTF8.self) } ?? ""
     }
 
-    /// Why the CAs cannot be used; nil: they can, or the machine's are trusted.
+    /// The reason why the CAs cannot be used; nil if they can, or if there are none.
     package var problem: String? { authorities.flatMap { AuthorityText.problem($0) } }
 }

@@ -132,7 +132,7 @@ struct JobPolicyValidation {
 enum JobIndexText {
     struct Problem: Error { var message: String }
 
-    /// How many indexes a text names, or what is wrong with it.
+    /// The number of indexes in a text such as `1,3-5`, or its error.
     static func count(_ text: String, below completions: Int64) -> Result<Int64, Problem> {
         var total: Int64 = 0
         var last: Int64?

@@ -28,9 +28,9 @@ package protocol StoredKind: KindBehavior {
     var hasGeneration: Bool { get }
     /// Whether a finalizer must be one of Kubernetes' own or have a domain in its name.
     func judgesFinalizers(of object: JSON) -> Bool
-    /// Sets what the server sets on create.
+    /// Sets the fields that the server owns on create.
     func fill(_ write: inout WriteRequest)
-    /// Keeps what this path may not change.
+    /// Restores the fields that this subresource may not change.
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String)
     func check(_ object: JSON, _ issues: inout Issues)
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues)

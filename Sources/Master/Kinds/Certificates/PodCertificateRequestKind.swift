@@ -105,7 +105,7 @@ struct PodCertificateRequestKind: StoredKind {
 struct PodCertificateAnswer {
     let new: JSON
     let old: JSON
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     let now: Double
     private static let verdicts = ["Issued", "Denied", "Failed"]
     private static let chain: FieldPath = "status.certificateChain"

@@ -10,7 +10,7 @@ struct APIServiceKind: StoredKind {
     var hasStatus: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
 
-    /// One that this API server answers itself is available from the beginning.
+    /// Marks a local APIService, which this API server serves itself, as available from the start.
     func fill(_ write: inout WriteRequest) {
         let service = write.object["spec", "service"]
         guard service == nil || service == .null else { return }

@@ -11,7 +11,7 @@ struct DefinitionCheck {
     private let language: any SchemaLanguage
     private let allowsBadBundle: Bool
 
-    /// `old`: before an update.
+    /// `old` is the stored definition, if this is an update.
     init(_ object: JSON, old: JSON? = nil, _ language: any SchemaLanguage) {
         self.object = object
         self.language = language

@@ -32,7 +32,7 @@ enum WebhookClientCheck {
         return (String(text[..<index]), String(text[text.index(after: index)...]))
     }
 
-    /// `https://host/path` → `https` and `host/path`; without `//` there is no host.
+    /// Splits `https://host/path` into `https` and `host/path`. Without `//` the rest is empty.
     private static func scheme(of text: String) -> (scheme: String, rest: String) {
         let (scheme, rest) = cut(text, at: ":")
         guard scheme.utf8.count < text.utf8.count else { return ("", "") }

@@ -4,7 +4,7 @@ import API
 import Objects
 
 package struct ContainerValidation {
-    /// Volume name → its definition, of the volumes that are well-formed.
+    /// The pod's valid volumes by name.
     var volumes: [String: JSON]
     /// The names of the pod's resource claims.
     var claims: Set<String>

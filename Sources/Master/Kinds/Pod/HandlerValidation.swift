@@ -3,7 +3,7 @@ import API
 import Objects
 
 struct HandlerValidation {
-    /// How long the pod has to end; a hook may not sleep longer.
+    /// The pod's termination grace period; a hook may not sleep longer.
     var graceSeconds: Int64?
     /// `spec.os.name`; nil when the pod names none, and so runs on Linux as all nodes do.
     var system: String?

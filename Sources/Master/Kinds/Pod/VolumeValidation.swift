@@ -165,7 +165,7 @@ extension VolumeValidation {
         issues.invalid(path, .int(bits), "must be a number between 0 and 0777 (octal), both inclusive")
     }
 
-    /// Where in the volume the file lies.
+    /// Checks the path of a file inside a volume.
     static func relative(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "path", at: path)
         issues.notReserved(path["path"], item[text: "path"])

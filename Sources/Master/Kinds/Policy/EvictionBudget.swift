@@ -4,8 +4,8 @@ import API
 import Objects
 
 package struct EvictionBudget {
-    /// The most evictions that the budget's controller has not processed yet; with more it counts as down, and
-    /// evictions are refused.
+    /// The maximum number of evictions that the budget's controller has not processed yet. With more it counts as down,
+    /// and evictions are refused.
     private static let disruptedPodsMax = 2000
     private static let refusal = "Cannot evict pod as it would violate the pod's disruption budget."
 

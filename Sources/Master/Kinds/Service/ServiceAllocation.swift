@@ -12,7 +12,7 @@ struct ServiceAllocation {
     let old: JSON?
     let view: KVView
     let reader: any ObjectReader
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     let now: Double
     var guards: [Compare] = []
     var effects: [Op] = []
@@ -101,7 +101,7 @@ struct ServiceAllocation {
         return Status.invalid(GroupVersionKind("", "v1", "Service"), service.name, causes)
     }
 
-    /// Where the search begins.
+    /// A hash of the Service's name, which decides where the search for a free address or port begins.
     private func seed(_ salt: Int) -> UInt64 {
         let hash = FNV.hash("\(service.namespace)/\(service.name)/\(salt)".utf8)
         return hash ^ (hash >> 29)

@@ -1,13 +1,13 @@
 // The cluster's settings for Services: their address ranges, one for each family, and the node ports.
 import API
 
-/// Where service addresses and node ports come from.
+/// The ranges from which Service addresses and node ports are allocated.
 package struct ServiceNetwork: Sendable, Hashable {
     /// One range, or one for each family; the first is of the cluster's primary family.
     package var ranges: [CIDR]
     package var nodePorts: ClosedRange<Int64>
 
-    /// `cidr`: one range, or two with a comma between them.
+    /// `cidr` is one range, or two separated by a comma.
     package init(cidr: String = "10.96.0.0/16", nodePorts: ClosedRange<Int64> = 30000...32767) {
         ranges = CIDR.list(cidr) ?? []
         self.nodePorts = nodePorts

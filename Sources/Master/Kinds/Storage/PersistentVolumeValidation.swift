@@ -6,7 +6,7 @@ import Objects
 struct PersistentVolumeValidation {
     /// The volume's name: long names do not fit some drivers.
     var name: String
-    /// A spec inside a VolumeAttachment: only what a driver needs to attach.
+    /// Whether the spec is inside a VolumeAttachment, where it has only the fields that a driver needs to attach.
     var isInline: Bool
 
     /// The volume sources, in the order in which upstream checks them.

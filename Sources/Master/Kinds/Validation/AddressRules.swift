@@ -3,7 +3,7 @@
 import API
 
 enum AddressRules {
-    /// Kubernetes' messages for a text that is no address; none for a good one.
+    /// Kubernetes' error messages for an IP address; empty if it is valid.
     static func problems(_ text: String) -> [String] {
         guard let address = IPAddress(text) else {
             return [IPAddress(withoutLeadingZeros(text)) == nil ? Names.addressText : "must not have leading 0s"]

@@ -18,8 +18,8 @@ package enum Selectors {
         }
     }
 
-    /// One requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. `isOpen`: an
-    /// operator that this master does not know is no error.
+    /// Checks one requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. With
+    /// `isOpen`, an unknown operator is accepted.
     package static func checkRequirement(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool, isOpen: Bool = false, _ issues: inout Issues
     ) {

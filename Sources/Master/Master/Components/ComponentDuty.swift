@@ -22,7 +22,7 @@ final class ComponentDuty: Duty {
     private let logger: Logger
     private let task = DutyTask()
 
-    /// `tls`: with the rights of a master. `version`: this program's.
+    /// `tls` has the client certificate of a master, and `version` is this program's.
     init(
         tls: ClientTLS, port: Int, version: String, replica: Replica, caches: Caches, group: any EventLoopGroup,
         logger: Logger

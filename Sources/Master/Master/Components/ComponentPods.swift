@@ -16,9 +16,9 @@ package struct ComponentHost: Hashable, Sendable {
     package var role: Role
     package var name: String
     package var address: String
-    /// When its process started, in RFC 3339; nil: it does not tell.
+    /// The time at which the host's process started, in RFC 3339; nil if it does not report it.
     package var startedAt: String?
-    /// The failed checks of its health; nil: it does not answer.
+    /// The host's failed health checks; nil if it does not answer.
     package var failed: Set<String>?
 
     package init(role: Role, name: String, address: String) {
@@ -42,10 +42,11 @@ package struct ComponentPods: Sendable {
 
     private let now: String
 
-    /// `now`: in RFC 3339.
+    /// `now` is a time in RFC 3339.
     package init(now: String) { self.now = now }
 
-    /// The names of pods that are missing or do not show the current state of their host. `pod` gives what a cache has.
+    /// The names of the pods that are missing or do not show the current state of their host. `pod` looks a pod up in
+    /// the cache.
     package func outdated(_ hosts: [ComponentHost], _ pod: (_ name: String) -> PodView?) -> Set<String> {
         var names: Set<String> = []
         for host in hosts {
@@ -62,7 +63,8 @@ package struct ComponentPods: Sendable {
         return names
     }
 
-    /// `present`: the pods of kube-system by name. `names`: the pods that are looked at; nil: all.
+    /// The changes that bring the pods up to date. `present` has the pods of kube-system by name. `names`, if given,
+    /// limits the pods that are checked.
     package func changes(
         _ hosts: [ComponentHost], among names: Set<String>? = nil, present: [String: JSON]
     ) -> [Change] {

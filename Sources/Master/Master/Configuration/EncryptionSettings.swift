@@ -2,7 +2,7 @@
 
 /// The flags of kube-apiserver.
 package struct EncryptionSettings: Sendable {
-    /// nil selects the cluster's default file in `pki`, if it exists.
+    /// The configuration file; nil selects the cluster's default file in `pki`, if it exists.
     package var file: String?
     /// Whether `file` is read again when it changes; the cluster's own always is.
     package var isReread = false

@@ -5,11 +5,11 @@ import NetPKI
 import Operations
 
 package struct ServiceAccountSettings: Sendable {
-    /// The first one issues new tokens; empty: the cluster's usual one.
+    /// The issuers of service account tokens, of which the first issues new ones; empty for the cluster's default.
     package var issuers: [String] = []
-    /// The audiences of the API; empty: the issuers.
+    /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String] = []
-    /// Where relying parties find the public keys; nil: below the issuer.
+    /// The URL at which relying parties find the public keys; nil for the default below the issuer.
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year, for clients that read the file only at their start.
     package var extendsTokens = true

@@ -10,7 +10,7 @@ import Operations
 import Raft
 
 struct Dashboard: MasterPages {
-    /// Where a master tells others which writes of a pod it carried out.
+    /// The path at which a master reports its writes of a pod to other masters.
     static let writesPath = "/tern/writes"
 
     let replica: Replica

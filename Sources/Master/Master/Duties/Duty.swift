@@ -7,7 +7,7 @@ import Synchronization
 /// A term in which this master leads.
 package struct LeaderTerm: Sendable {
     package let number: Term
-    /// Its writes carry the term as a fence.
+    /// A client whose writes carry the term as a fence.
     package let client: any ObjectClient
     /// The same, which also reaches the objects of aggregated servers.
     package let wideClient: any ObjectClient
@@ -26,7 +26,7 @@ package enum DutyName: String, CaseIterable, Sendable {
 
 /// Work that only the leading master does.
 package protocol Duty: Sendable {
-    /// Its place in the list of all duties, without which it would never begin.
+    /// The duty's entry in the list of all duties. A duty without one would never start.
     static var duty: DutyName { get }
     /// This master takes requests, and may lead later: fills caches.
     func prepare()

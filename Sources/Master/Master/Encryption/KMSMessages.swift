@@ -7,7 +7,7 @@ import Protobuf
 struct WrappedKey: Hashable, Sendable {
     /// How the data key encrypts.
     enum Use: Int, Sendable {
-        /// It is the AES-GCM key itself.
+        /// The data key is the AES-GCM key itself.
         case key = 0
         /// HKDF makes an AES-GCM key for each value from it.
         case seed = 1
@@ -45,7 +45,7 @@ struct WrappedKey: Hashable, Sendable {
     }
 }
 
-/// A stored value: the wrapped data key, and what it encrypts.
+/// A stored value: the wrapped data key and the data that it encrypts.
 struct EncryptedObject: Sendable {
     var data: [UInt8] = []
     var key = WrappedKey()

@@ -12,7 +12,8 @@ import Synchronization
 final class KMSPlugin: ValueSealer {
     private static let goodSeconds = 60
     private static let badSeconds = 10
-    /// While there is no data key, as on the first master of a new cluster until the others are there.
+    /// The retry interval while there is no data key, as on the first master of a new cluster until the others have
+    /// started.
     private static let firstSeconds = 1
     /// How long after the plugin's last good response new values are still encrypted.
     private static let writesFor = Duration.seconds(180)

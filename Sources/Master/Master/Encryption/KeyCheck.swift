@@ -13,7 +13,8 @@ final class KeyCheck: Sendable {
     /// Why this master serves nothing; nil: it has the keys.
     var problem: String? { found.withLock { $0 } }
 
-    /// `acceptsUnreadable`: a warning is enough.
+    /// Starts checking that this master has the keys of the stored values. With `acceptsUnreadable`, a missing key only
+    /// causes a warning.
     func start(
         _ replica: Replica, _ encryption: ValueEncryption?, acceptsUnreadable: Bool, _ logger: Logger
     ) throws(MasterError) {

@@ -47,7 +47,7 @@ final class ValueEncryption: Sendable {
         return PrivateFile.exists(own) ? own : nil
     }
 
-    /// nil without a configuration.
+    /// Returns nil if the master has no encryption configuration.
     init?(
         _ settings: MasterConfiguration, _ replica: Replica, group: any EventLoopGroup, logger: Logger
     ) throws(MasterError) {
@@ -162,7 +162,7 @@ final class ValueEncryption: Sendable {
                 + (file == nil ? ", then restart this master" : ""))
     }
 
-    /// `fence`: this master leads; nil: it does not.
+    /// Sets the term in which this master leads; nil if it does not lead.
     func lead(_ fence: Term?) {
         state.withLock { state in
             state.fence = fence

@@ -18,8 +18,8 @@ package struct ClusterIdentity: Sendable {
     /// The file that is made last: a directory that has it is complete.
     package static let lastFile = "sa.key"
 
-    /// Reads the directory; makes what is missing. The directory must exist. Several masters may share it and start
-    /// together: one of them makes everything, the others wait.
+    /// Reads the directory, which must exist, and creates missing files. Several masters may share it and start
+    /// together: one of them creates everything, and the others wait.
     package init(directory: String) throws(PKIError) {
         try IdentityDirectory(path: directory).complete()
         func authority(_ name: String) throws(PKIError) -> CertificateAuthority {

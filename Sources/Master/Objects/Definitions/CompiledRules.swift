@@ -19,7 +19,7 @@ struct CompiledRules: ValueRules {
     private let shape: CELSchema
     private let type: String
 
-    /// Nil if CEL has no type for the schema.
+    /// Compiles the rules of a schema; nil if CEL has no type for it.
     init?(_ schema: JSON, isRoot: Bool) {
         guard let shape = CELSchema(openAPI: schema, isResourceRoot: isRoot) else { return nil }
         self.shape = shape

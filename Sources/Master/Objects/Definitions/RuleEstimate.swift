@@ -25,8 +25,9 @@ struct RuleEstimate {
         causes.append(StatusCause(reason: "FieldValueForbidden", message: "Forbidden: \(detail)", field: path))
     }
 
-    /// `occurs`: how often the place may occur in an object; nil: no limit. `uncorrelated`: the outermost path below
-    /// which the old and new values of an update cannot be matched.
+    /// Estimates the cost of the rules in a schema and its children. `occurs` is how often the value may occur in an
+    /// object, or nil for no limit. `uncorrelated` is the outermost path below which the old and new values of an
+    /// update cannot be matched.
     private mutating func visit(
         _ tree: JSON, _ path: String, occurs: UInt64?, isRoot: Bool = false, uncorrelated: String?
     ) {

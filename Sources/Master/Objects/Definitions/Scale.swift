@@ -21,7 +21,7 @@ package enum Scale {
         return ["kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": metadata, "spec": spec, "status": status]
     }
 
-    /// Where the wanted number stands.
+    /// The path of the desired number of replicas.
     package static func replicas(_ resource: ResourceSchema) -> [String] {
         resource.custom?.traits.scale?.specReplicas ?? ["spec", "replicas"]
     }

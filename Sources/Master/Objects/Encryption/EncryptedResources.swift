@@ -7,7 +7,7 @@ enum EncryptedResources {
         var resource: String
         var group: String
 
-        /// The group is what follows the first dot.
+        /// Parses `resource.group`, splitting at the first dot.
         init(_ text: String) {
             let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             resource = parts.first ?? ""

@@ -35,7 +35,7 @@ package struct EncryptionConfiguration: Sendable {
 
     private static let bytesMax = 1 << 20
 
-    /// `file`: its path, for messages.
+    /// Parses a configuration. `file` is its path, for error messages.
     package init(text: [UInt8], file: String) throws(Problem) {
         guard !text.isEmpty else {
             throw Problem(description: "encryption provider configuration file \(Go.quote(file)) is empty")

@@ -20,12 +20,12 @@ package enum KeyAgreement {
         _ = try await store.propose(Txn(success: [.put(key(master), value)]), fence: nil)
     }
 
-    /// Those of these masters that have not recorded their keys.
+    /// The masters among `masters` that have not recorded their keys.
     package static func silent(_ masters: [String], _ view: KVView) -> [String] {
         masters.filter { view.get(key($0)) == nil }
     }
 
-    /// Those of these fingerprints that a recorded master lacks, by master. Records of former masters do not count.
+    /// The fingerprints that each master lacks according to its record. Records of former masters do not count.
     package static func lacking(
         _ fingerprints: Set<String>, among masters: [String], _ view: KVView
     ) -> [String: Set<String>] {

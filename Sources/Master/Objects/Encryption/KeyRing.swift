@@ -11,7 +11,7 @@ package final class KeyRing: ValueOpener {
         /// Encrypts the values under this prefix; nil if they are stored unencrypted.
         var writer: (any ValueSealer)?
     }
-    /// The most specific one first.
+    /// The rules, the most specific one first.
     private let rules: [Rule]
     private let readers: [any ValueSealer]
 

@@ -44,7 +44,8 @@ package enum StoredKeys {
         return keys
     }
 
-    /// Rewrites one value. False: it cannot be read. Another write that came first did the same.
+    /// Rewrites one value with the current key. Returns false if it cannot be decrypted. A conflict is harmless,
+    /// because the other write also used the current key.
     package static func renew(
         _ key: Key, in store: any ReplicatedStore, fence: Term?
     ) async throws(StatusError) -> Bool {

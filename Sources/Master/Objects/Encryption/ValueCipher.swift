@@ -5,7 +5,7 @@ import Crypto
 import FoundationEssentials
 import _CryptoExtras
 
-/// Why a value cannot be encrypted or decrypted; never contains a part of it.
+/// The reason why a value cannot be encrypted or decrypted. It never contains any of the value.
 package struct EncryptionError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }

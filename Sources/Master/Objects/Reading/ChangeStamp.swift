@@ -11,7 +11,7 @@ package final class ChangeStamp: Sendable {
 
     package init(prefix: String) { self.prefix = prefix }
 
-    /// Nil while the store is not followed: nothing may be kept then.
+    /// The revision of the last change; nil while the store is not followed, when nothing may be cached.
     package var stamp: Int64? {
         let value = revision.load(ordering: .acquiring)
         return value < 0 ? nil : value

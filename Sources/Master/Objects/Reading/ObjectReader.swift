@@ -2,17 +2,18 @@
 // network.
 import API
 
-/// Reads objects out of local memory, as complete trees (apiVersion, kind, resourceVersion set). `ViewReader`
-/// implements it over `Replica.view()`. It may lag: the API server repeats a refusal that is based on it after
-/// ReadIndex.
+/// Reads objects from local memory, as complete trees (with apiVersion, kind and resourceVersion). `ViewReader`
+/// implements it over `Replica.view()`. It may lag, so the API server confirms with a ReadIndex any error that is based
+/// on it.
 package protocol ObjectReader: Sendable {
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON?
     func list(_ resource: GroupVersionResource, namespace: String?) -> [JSON]
     /// The served resource of a kind; nil for an unknown kind.
     func resource(of kind: GroupVersionKind) -> GroupVersionResource?
-    /// Equal stamps mean equal content; nil when the reader cannot tell. Lets callers keep what they have compiled.
+    /// A value that changes whenever the content does, so that callers can cache compiled objects; nil if it is
+    /// unknown.
     var stamp: Int64? { get }
-    /// The objects to which the pods on a node refer; nil when the reader cannot tell without looking at every pod.
+    /// The objects that the pods on a node refer to; nil if the reader would have to scan all pods for that.
     func uses(on node: String) -> [PodIndex.Use]?
 }
 

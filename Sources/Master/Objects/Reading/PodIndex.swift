@@ -50,7 +50,8 @@ package final class PodIndex: Sendable {
     }
 
     private let state = Mutex(State())
-    /// It has its own lock: the replica's thread must not wait while a request reads pods.
+    /// The changed keys. They have their own lock, because the replica's thread must not wait while a request reads
+    /// pods.
     private let changed = Mutex(Changed())
 
     package init() {}
@@ -130,7 +131,8 @@ package final class PodIndex: Sendable {
         return String(decoding: rest.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
     }
 
-    /// Nil for a pod without a node. A mirror pod gives its kubelet nothing: kubelets make such pods themselves.
+    /// The index entry of a pod; nil if it has no node. A mirror pod grants its kubelet no access, because kubelets
+    /// create such pods themselves.
     private static func entry(_ kv: KeyValue, known: Entry?) -> Entry? {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let text = stored.member("spec") else {
             return nil

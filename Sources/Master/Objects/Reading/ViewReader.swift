@@ -45,7 +45,7 @@ package struct ViewReader: ObjectReader {
 
 /// Parsed trees by key and revision.
 package final class TreeCache: Sendable {
-    /// The most stored bytes whose trees are kept; a tree takes several times as much memory.
+    /// The limit on the stored size of the cached objects; a tree takes several times as much memory.
     static let storedBytesMax = 1 << 20
 
     private struct Entry {
@@ -63,7 +63,7 @@ package final class TreeCache: Sendable {
 
     package init() {}
 
-    /// `record`: as the view has it stored. It is decrypted only when its tree is not known.
+    /// The parsed object of a record as the view stores it. The record is decrypted only if its tree is not cached.
     package func tree(_ record: KeyValue, _ resource: ResourceSchema, _ view: KVView) -> JSON? {
         let apiVersion = resource.kind.apiVersion
         let edition = resource.custom?.traits.edition

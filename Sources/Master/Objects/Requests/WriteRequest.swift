@@ -11,12 +11,12 @@ package struct WriteRequest: Sendable {
     package var operation: Operation
     package var attributes: RequestAttributes
     package var kind: GroupVersionKind
-    /// The new object, decoded and defaulted; what admission changes. Null on delete.
+    /// The new object, decoded and defaulted, which admission may change. Null on delete.
     package var object: JSON
     /// The stored object; nil on create.
     package var old: JSON?
     package var isDryRun: Bool
-    /// Seconds since 1970, for timestamps.
+    /// The time of the write in seconds since 1970, for timestamps.
     package var now: Double
     package var fieldManager: String = ""
     /// Warnings for the client, each becomes a `Warning: 299` header.

@@ -17,7 +17,7 @@ package final class WriteTimes: Sendable {
         package var consultedNanoseconds: Int64 = 0
     }
 
-    /// Seconds since 1970.
+    /// The time at which the request began, in seconds since 1970.
     package let began = Timestamp.nowSeconds()
     /// The client's trace continues with this span; nil: the client sent no context, or requests are not traced.
     package let context: TraceContext?

@@ -13,7 +13,7 @@ package enum Freshness: Sendable, Hashable {
     case atLeast(Revision)
     case exactly(Revision)
 
-    /// `resourceVersion` of a get; nil when it is no number.
+    /// Parses the `resourceVersion` of a get; nil if it is not a number.
     package static func parse(_ version: String) -> Freshness? {
         switch version {
         case "": return .linearizable
@@ -22,7 +22,7 @@ package enum Freshness: Sendable, Hashable {
         }
     }
 
-    /// Kubernetes' message for a resourceVersion that is no number.
+    /// Kubernetes' message for a resourceVersion that is not a number.
     package static func badNumber(_ version: String) -> String {
         "resourceVersion: Invalid value: \(Go.quote(version)): strconv.ParseUint: parsing \(Go.quote(version)): "
             + "invalid syntax"

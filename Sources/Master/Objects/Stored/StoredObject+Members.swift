@@ -29,7 +29,8 @@ extension StoredObject {
         bytes[start..<end(ofValueAt: start, in: bytes)]
     }
 
-    /// Where the value of a member begins. `start`: the object's opening brace, or a comma between its members.
+    /// The offset of a member's value. `start` is that of the object's opening brace, or of a comma between its
+    /// members.
     static func value(of name: StaticString, after start: Int, in bytes: [UInt8]) -> Int? {
         let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         var at = start
@@ -40,7 +41,7 @@ extension StoredObject {
         return nil
     }
 
-    /// Where the value of the member begins that follows a brace or a comma; nil when none follows.
+    /// The offset of the value of the member that follows the brace or comma at `at`; nil if no member follows.
     static func nextValue(after at: Int, in bytes: [UInt8]) -> Int? {
         guard at + 1 < bytes.count, bytes[at] == UInt8(ascii: ",") || bytes[at] == UInt8(ascii: "{"),
             bytes[at + 1] == UInt8(ascii: "\"")
@@ -49,7 +50,7 @@ extension StoredObject {
         return keyEnd < bytes.count && bytes[keyEnd] == UInt8(ascii: ":") ? keyEnd + 1 : nil
     }
 
-    /// Where the value that begins at a place ends; the end of the text when it does not.
+    /// The offset after the value that begins at `start`, or the end of the text if the value is incomplete.
     static func end(ofValueAt start: Int, in bytes: [UInt8]) -> Int {
         bytes.withUnsafeBufferPointer { bytes in
             var at = start

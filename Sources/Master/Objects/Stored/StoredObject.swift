@@ -21,7 +21,7 @@ package struct StoredObject: Sendable {
 
     /// The bytes as they are stored.
     package let bytes: [UInt8]
-    /// Where the JSON begins, or its compressed form.
+    /// The offset of the JSON, or of its compressed form.
     let start: Int
     /// The size of the JSON.
     package let textBytes: Int
@@ -67,7 +67,7 @@ package struct StoredObject: Sendable {
         Int(value[at]) | Int(value[at + 1]) << 8 | Int(value[at + 2]) << 16 | Int(value[at + 3]) << 24
     }
 
-    /// Bytes that `write` adds at most beside the stored ones.
+    /// The maximum number of bytes that `write` adds to the stored ones.
     package static let spliceBytesMax = 48
 
     /// Writes the object's members after an opening brace that the caller wrote (with its kind, or alone):

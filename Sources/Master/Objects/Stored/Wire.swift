@@ -3,7 +3,7 @@ import API
 import NIOCore
 
 package enum Wire {
-    /// Nil for anything that is no JSON.
+    /// Parses JSON; nil if it is invalid.
     package static func parse(_ buffer: ByteBuffer) -> JSON? {
         buffer.withUnsafeReadableBytes { parse(raw: $0) }
     }

@@ -84,7 +84,8 @@ struct AllocationResult {
         return fromClasses + fromClaim
     }
 
-    /// The node itself when a device belongs to it, else what the pools of all devices ask for; nil: every node.
+    /// The node selector of an allocation: the node itself if a device belongs to it, or else the requirements of all
+    /// devices' pools. Nil selects every node.
     private static func nodes(_ choices: [DeviceChoice], _ node: String) -> JSON? {
         var labels: [JSON] = []
         var fields: [JSON] = []

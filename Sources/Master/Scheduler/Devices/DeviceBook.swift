@@ -82,7 +82,7 @@ extension DeviceBook {
         if let old = held.removeValue(forKey: claim) { count(old.allocation, by: -1) }
     }
 
-    /// Ends what was held for a pod; true when there was something.
+    /// Releases the devices that are held for a pod. Returns whether there were any.
     mutating func release(podUID: String) -> Bool {
         let keys = held.filter { $0.value.podUID == podUID }.keys
         for key in keys { release(claim: key) }
@@ -110,7 +110,7 @@ extension DeviceBook {
 
 // Slices.
 extension DeviceBook {
-    /// False when nothing changed.
+    /// Adds, replaces or removes a slice. Returns whether anything changed.
     mutating func set(slice name: String, _ slice: DeviceSlice?) -> Bool {
         let old = slices[name]
         if let old, let slice, old.uid == slice.uid, old.revision == slice.revision { return false }

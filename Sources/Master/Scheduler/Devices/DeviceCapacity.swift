@@ -6,9 +6,9 @@ import API
 /// One capacity of a device.
 struct DeviceCapacity: Sendable {
     var value: Quantity
-    /// The share of a claim that does not say how much; nil: all.
+    /// The amount for a claim that specifies none; nil for the whole capacity.
     var fallback: Quantity?
-    /// Allowed amounts, in ascending order; empty: no list.
+    /// The allowed amounts in ascending order; empty if the policy has no such list.
     var values: [Quantity]
     var range: Range?
 

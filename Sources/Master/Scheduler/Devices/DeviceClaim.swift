@@ -15,7 +15,7 @@ package struct DeviceID: Sendable, Hashable {
 package struct PodDeviceClaim: Sendable, Hashable {
     /// `namespace/name`; nil as long as the claim is not made from its template.
     package var key: String?
-    /// Made for the pod and living with it.
+    /// Whether the claim was created for the pod and is deleted with it.
     package var isOwn: Bool
 
     static func all(of tree: JSON) -> [PodDeviceClaim] {
@@ -95,7 +95,7 @@ struct DeviceConstraint: Sendable {
         attribute = (tree["matchAttribute"] ?? tree["distinctAttribute"])?.string ?? ""
     }
 
-    /// `name`: `request`, or `request/alternative`.
+    /// Whether the constraint applies to a request. `name` is `request` or `request/alternative`.
     func concerns(_ name: String) -> Bool {
         requests.isEmpty || requests.contains(name)
             || requests.contains(String(name.prefix { $0 != "/" }))

@@ -13,7 +13,7 @@ struct DeviceProblem: Error, Sendable {
 }
 
 final class DeviceMemo: Sendable {
-    /// Devices that one decision looks at, over all nodes: well below a second.
+    /// The limit on the devices that one decision examines on all nodes together. It takes well below a second.
     static let stepsMax = 200_000
     /// The part of the remaining steps that one node gets at least: one with many devices leaves enough for the others.
     private static let nodePart = 4
@@ -43,7 +43,7 @@ final class DeviceMemo: Sendable {
     }
     private let state: Mutex<State>
 
-    /// `nodes`: how many there are in all.
+    /// `nodes` is the total number of nodes.
     init(nodes: Int) { state = Mutex(State(nodes: nodes)) }
 
     func spend(_ steps: Int, on node: String) throws(DeviceProblem) {

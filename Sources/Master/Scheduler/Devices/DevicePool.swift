@@ -31,7 +31,7 @@ final class DevicePool: Sendable {
     /// Devices that need time before a pod can use them are tried last.
     let isSlow: Bool
 
-    /// `slices`: all of one pool, of any generation.
+    /// `slices` are all slices of the pool, of any generation.
     init(_ id: PoolID, _ slices: [DeviceSlice]) {
         self.id = id
         let newest = slices.map(\.generation).max() ?? 0

@@ -179,7 +179,8 @@ extension DeviceSearch {
         return isTooMany ? .tooMany : .none
     }
 
-    /// Chooses the rest of a request's devices, `from` this candidate on, and serves what comes after it.
+    /// Chooses the remaining devices of a request, starting at candidate `from`, and then serves the following
+    /// requests.
     private mutating func choose(
         _ plan: Plan, _ claim: Int, _ request: Int, already: Int, from: Int
     ) throws(DeviceProblem) -> Outcome {

@@ -113,7 +113,8 @@ package struct AffinityCounts: Sendable {
 }
 
 extension Snapshot {
-    /// Where the pods of a group stand, by the value of a label of the nodes.
+    /// Calls `body` for each node with pods of the group, with the node's value of the label `key` and the number of
+    /// pods.
     func eachDomain(of key: String, _ group: PodGroup, _ body: (_ value: String, _ pods: Int) -> Void) {
         for (slot, count) in group.places {
             if let value = slots[slot].view.labels[key] { body(value, count) }

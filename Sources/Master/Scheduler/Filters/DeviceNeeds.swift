@@ -19,7 +19,7 @@ package struct ClaimedDevices: Sendable {
 }
 
 struct DeviceNeeds: Sendable {
-    /// The most requests and devices of a pod, which bounds the depth of the search.
+    /// The maximum number of requests and devices of a pod, which bounds the depth of the search.
     static let depthMax = 512
     /// The API's limit for the alternatives of a request. The first one scores this much, each later one 1 less.
     private static let alternativesMax = 8
@@ -35,7 +35,7 @@ struct DeviceNeeds: Sendable {
     private let book: DeviceBook
     private let memo: DeviceMemo
 
-    /// nil for a pod without claims. `nodes`: how many may be searched.
+    /// Returns nil for a pod without claims. `nodes` is the number of nodes that may be searched.
     init?(_ pod: SchedulingPod, _ book: DeviceBook, nodes: Int) {
         if pod.deviceClaims.isEmpty { return nil }
         memo = DeviceMemo(nodes: nodes)

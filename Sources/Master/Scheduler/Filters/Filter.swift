@@ -69,7 +69,8 @@ package struct Cycle: Sendable {
     /// Why no node can take the pod now; "" when some may.
     var problem: String { volumes.problem.isEmpty ? devices?.problem ?? "" : volumes.problem }
 
-    /// The refusal of a node; its state is not looked at where its free resources alone decide.
+    /// The reason why a node does not fit the pod; nil if it does. Its full state is not read if its free resources
+    /// decide.
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
         let room = snapshot.rooms[slot]
         guard pod.isCounted && room.isOpen && room.takes(pod.requests) else { return refusal(of: snapshot.slots[slot]) }

@@ -7,7 +7,7 @@ import API
 package struct PodClaim: Sendable, Hashable {
     /// `namespace/name`.
     package var key: String
-    /// Made for the pod and living with it.
+    /// Whether the claim was created for the pod and is deleted with it.
     package var isOwn: Bool
 
     var name: String { String(key.split(separator: "/").last ?? "") }
@@ -47,11 +47,12 @@ struct VolumeNeeds: Sendable {
         var claim: SchedulingClaim
         var volumes: [SchedulingVolume]
         var storageClass: SchedulingStorageClass
-        /// Nodes for which the driver has room; nil: it does not say.
+        /// The nodes for which the driver has capacity; nil if it does not report any.
         var room: NodesWithRoom?
     }
     private var isInUse = false
-    /// Volumes that a driver attaches, and what is needed to count those that a node has; nil when there is no limit.
+    /// The pod's volumes that a driver attaches, and the book for counting those that a node has; nil if there is no
+    /// limit.
     private var shares: (own: Set<AttachedShare>, book: VolumeBook)?
 
     init(_ pod: SchedulingPod, _ book: VolumeBook) {

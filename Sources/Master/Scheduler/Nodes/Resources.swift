@@ -6,9 +6,9 @@ import API
 /// Amounts of the resources that nodes hand out.
 package struct Resources: Sendable, Hashable {
     package var milliCPU: Int64 = 0
-    /// Bytes.
+    /// The memory in bytes.
     package var memory: Int64 = 0
-    /// Bytes.
+    /// The ephemeral storage in bytes.
     package var ephemeralStorage: Int64 = 0
     /// How many pods a node takes; not used in requests.
     package var pods: Int64 = 0

@@ -10,7 +10,7 @@ package struct SchedulingNode: Sendable, Hashable {
     package var taints: [Taint]
     package var unschedulable: Bool
     package var allocatable: Resources
-    /// Bytes by image name.
+    /// The size of each image in bytes, by name.
     package var images: [String: Int64]
 
     /// A node of which only the name is known: it offers nothing.

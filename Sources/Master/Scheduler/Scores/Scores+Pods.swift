@@ -81,7 +81,7 @@ extension Scores {
         return whole * 0.693147180559945 + 2 * (y + y * y * y / 3 + y * y * y * y * y / 5)
     }
 
-    /// Preferred affinity of the pod, and what the pods already there prefer about it.
+    /// Scores nodes by the pod's preferred affinities, and by those of the pods that are already there.
     func neighbours() -> [Int64]? {
         let mine = pod.constraints.map { $0.preferredAffinity + $0.preferredAntiAffinity } ?? []
         guard !mine.isEmpty || snapshot.groups.hasConcerned else { return nil }

@@ -3,7 +3,7 @@
 
 import API
 
-/// A node and what is on it.
+/// A node and the pods on it.
 package struct NodeState: Sendable {
     package internal(set) var view: SchedulingNode
     /// Whether the API server shows the node; pods may name one that it does not.

@@ -37,7 +37,7 @@ struct PodProfile: Sendable, Hashable {
 struct PodGroup: Sendable {
     /// Any of them.
     var sample: SchedulingPod
-    /// How many, by slot of the node.
+    /// The number of the group's pods, by node slot.
     var places: [Int: Int] = [:]
 }
 
@@ -83,7 +83,7 @@ struct PodGroups: Sendable {
         for i in concerned { if let group = groups[i] { body(group) } }
     }
 
-    /// Walks over the groups in some namespaces, nil: in all.
+    /// Calls `body` for the groups in the given namespaces, or in all if that is nil.
     func each(in namespaces: Set<String>?, _ body: (PodGroup) -> Void) {
         guard let namespaces else {
             for case let group? in groups { body(group) }

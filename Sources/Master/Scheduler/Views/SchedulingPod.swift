@@ -34,7 +34,7 @@ package final class SchedulingPod: Sendable {
     package let requests: Resources
     package let ports: [HostPort]
     package let tolerations: [Toleration]
-    /// nil for a pod without selectors, affinity and spread constraints.
+    /// The pod's selectors, affinities and spread constraints; nil if it has none.
     package let constraints: Constraints?
     package let controllerUID: String
     package let images: [String]
@@ -42,7 +42,7 @@ package final class SchedulingPod: Sendable {
     package let isFinished: Bool
     package let isBeingDeleted: Bool
     package let isGated: Bool
-    /// It ends because the scheduler made room for another pod.
+    /// Whether the pod is terminating because the scheduler preempted it.
     package let isPreempted: Bool
     /// The free resources of a node alone decide whether the pod fits: it asks for no host ports and no devices.
     let isCounted: Bool

@@ -37,8 +37,7 @@ package struct Snapshot: Sendable {
     /// Whether any node has a pod of lower priority.
     func hasPods(below priority: Int64) -> Bool { priorities.keys.contains { $0 < priority } }
 
-    /// Adds a node or takes its new state; returns the state before, and whether something changed that scheduling
-    /// looks at.
+    /// Adds or updates a node. Returns its previous state, and whether anything that matters for scheduling changed.
     @discardableResult
     package mutating func set(_ view: SchedulingNode) -> (old: SchedulingNode?, isChanged: Bool) {
         let i = index[view.name] ?? allocate(view.name)
@@ -110,7 +109,7 @@ package struct Snapshot: Sendable {
 
 // Bookkeeping.
 extension Snapshot {
-    /// Where a name stands, or would stand, in `order`.
+    /// The index that a node name has, or would have, in `order`.
     private func position(of name: String) -> Int {
         var low = 0
         var high = order.count

@@ -83,7 +83,7 @@ package struct SchedulingVolume: Sendable, Hashable {
 
 /// A storage class.
 package struct SchedulingStorageClass: Sendable, Hashable {
-    /// Its volumes are made, or chosen, when the first pod has a node.
+    /// Whether its volumes are created or chosen only once the first pod has a node (`WaitForFirstConsumer`).
     var waits: Bool
     var provisions: Bool
     var provisioner: String
@@ -144,7 +144,7 @@ package struct VolumeRoom: Sendable, Hashable {
     }
 }
 
-/// All of them, by key.
+/// The claims, volumes, storage classes and driver limits that scheduling needs, by key.
 package struct VolumeBook: Sendable {
     package var claims: [String: SchedulingClaim] = [:]
     package var volumes: [String: SchedulingVolume] = [:]

@@ -168,7 +168,7 @@ private func errnoCode(of error: any Error) -> Int32? {
     return (cause as? IOError)?.errnoCode
 }
 
-/// Waits for a TLS handshake of the client and installs what comes behind it. A failure fails the whole dial.
+/// Waits for the client's TLS handshake and then installs the rest of the pipeline. A failure fails the whole dial.
 private final class ClientNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let handshake: EventLoopPromise<Void>

@@ -117,7 +117,8 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
         return context.writeAndFlush(wrapOutboundOut(piece.map { .body(.byteBuffer($0)) } ?? .end(nil)))
     }
 
-    /// The server waits for the rest of a body that does not come: only the end of the connection tells it.
+    /// Closes the connection after an upload failed. That is the only way to tell the server that the rest of the body
+    /// will not come.
     private func uploadBroke(_ call: ClientCall) {
         if self.call === call { context?.close(promise: nil) }
     }

@@ -6,7 +6,7 @@ import NetPKI
 import Synchronization
 
 extension HTTPClient {
-    /// Opens a WebSocket on its own connection. A refusal throws `.refused`.
+    /// Opens a WebSocket on its own connection. Throws `.refused` if the server declines.
     package func webSocket(
         _ request: HTTPClientRequest, protocols: [String] = []
     ) async throws(HTTPClientError) -> WebSocketConnection {
@@ -131,7 +131,7 @@ final class OneAnswer<T: Sendable>: Sendable {
     }
 }
 
-/// Sends the upgrade request, and either passes the connection on or collects the refusal.
+/// Sends the upgrade request, and either passes the connection on or collects the error response.
 final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundOut = HTTPClientRequestPart

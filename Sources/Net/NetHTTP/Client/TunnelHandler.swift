@@ -66,7 +66,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         var bodyBytes: Int
     }
 
-    /// nil until the empty line has come.
+    /// Parses the head of the relay's response; nil until its empty line has arrived.
     private func readHead() -> Head? {
         let view = answer.readableBytesView.prefix(Self.answerBytesMax)
         guard let end = Self.endOfHead(view) else { return nil }
@@ -88,7 +88,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         return nil
     }
 
-    /// Waits for the body of a refusal, up to `answerBytesMax`, and fails with it as the reason.
+    /// Waits for the body of an error response, up to `answerBytesMax`, and fails with it as the reason.
     private func refused(_ head: Head, _ context: ChannelHandlerContext) {
         let wanted = head.bytes + min(max(0, head.bodyBytes), Self.answerBytesMax - head.bytes)
         guard answer.readableBytes >= wanted else { return }

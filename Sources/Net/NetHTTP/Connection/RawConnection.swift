@@ -26,7 +26,7 @@ package final class RawConnection: Sendable {
         var writableCallbacks: [@Sendable () -> Void] = []
     }
 
-    /// Bytes not yet taken by the socket above which `isWritable` is false.
+    /// The number of unsent bytes above which `isWritable` is false.
     package static let highWatermarkBytes = 64 << 10
 
     package let eventLoop: any EventLoop

@@ -8,7 +8,7 @@ package enum Gzip {
     /// The fastest level. Higher ones cost several times the CPU time and save only a tenth of the size.
     private static let level: Int32 = 1
 
-    /// nil when memory is short.
+    /// Compresses a body; nil if memory is short.
     package static func compress(_ body: ByteBuffer) -> ByteBuffer? {
         guard let stream = tern_gzip_new(level) else { return nil }
         defer { tern_zlib_free(stream) }

@@ -7,7 +7,7 @@ import NetPKI
 package struct HTTPRoute: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// Connects to the address for the client; nil: the client does it itself.
+    /// The relay that connects to the address for the client; nil if the client connects directly.
     package var relay: HTTPRelay?
 
     package init(host: String, port: Int, relay: HTTPRelay? = nil) {
@@ -24,7 +24,7 @@ package struct HTTPRoute: Sendable, Hashable {
 package struct HTTPRelay: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// The CA of the relay's certificate, and the identity that the relay demands; nil: an HTTP proxy.
+    /// The TLS settings for the relay, with its CA and the client's identity; nil for a plain HTTP proxy.
     package var tls: ClientTLS?
     /// The value of `Proxy-Authorization`.
     package var authorization: String?

@@ -6,7 +6,7 @@ package struct RequestTarget: Sendable {
     package var path: String
     package var query: [(name: String, value: String)]
 
-    /// nil when an escape is broken.
+    /// Parses a request target; nil if it has an invalid percent escape.
     package init?(_ target: String) {
         let text = Self.withoutAuthority(target)
         let end = text.utf8.firstIndex(of: UInt8(ascii: "#")) ?? text.endIndex

@@ -12,7 +12,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// A request whose body is still arriving.
     struct Incoming {
         var head: HTTPRequestHead
-        /// Nil for a request without a body.
+        /// The request's body; nil if it has none.
         var body: IncomingBody?
         var request: HTTPRequest?
         var isRefused = false
@@ -41,10 +41,10 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     enum Phase { case idle, head, body, serving, lingering, takenOver, closed }
 
-    /// How long a refused client has to read the refusal.
+    /// How long a rejected client has to read the error response.
     static let lingerTime = TimeAmount.seconds(2)
-    /// How long a stopping server still takes a request on a connection that is kept alive: one that is on its way
-    /// would be lost.
+    /// How long a stopping server still accepts a request on a kept-alive connection, so that one in transit is not
+    /// lost.
     static let farewellTime = TimeAmount.milliseconds(500)
 
     let connection: ServerConnection
@@ -245,7 +245,7 @@ extension HTTP1ServerHandler {
         body.consider(request, context.eventLoop)
     }
 
-    /// Answers a client that waits for `100 Continue`: with that, or with the refusal.
+    /// Answers a client that waits for `100 Continue`, either with that or with the error response.
     private func answerExpectation(_ body: IncomingBody) {
         guard incoming?.body === body else { return }
         if let refusal = body.refusal {

@@ -23,7 +23,7 @@ package final class HTTPResponseWriter: Sendable {
     private let pending = Atomic<Int>(0)
     private let webSocketKey: String?
 
-    /// Called on the event loop. `webSocketKey` is set when the request asks for a WebSocket and may have one.
+    /// Must be called on the event loop. `webSocketKey` is set if the request is a valid WebSocket handshake.
     init(eventLoop: any EventLoop, sink: any ResponseSink, highWatermark: Int, webSocketKey: String?) {
         self.webSocketKey = webSocketKey
         self.eventLoop = eventLoop

@@ -26,7 +26,7 @@ package final class HTTPServer: Sendable {
         var isStopped = false
     }
 
-    /// How long a listener that closes accepts the connections that wait.
+    /// How long a closing listener still accepts the connections in its backlog.
     private static let acceptTime = TimeAmount.seconds(1)
 
     private let shared: ServerShared
@@ -112,7 +112,8 @@ package final class HTTPServer: Sendable {
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }
     }
 
-    /// Refuses new connections, asks clients to leave, lets requests end for `grace`, then closes what is left.
+    /// Refuses new connections, asks clients to disconnect, gives requests `grace` to end, and then closes the
+    /// remaining connections.
     package func stop(grace: TimeAmount) async {
         let deadline = NIODeadline.now() + grace
         if let listener = state.withLock({ $0.listener }) { await close(listener) }
@@ -156,8 +157,8 @@ package final class HTTPServer: Sendable {
     }
 }
 
-/// Socket options that find a dead peer although nothing is sent: 30 s idle, 3 probes 10 s apart, and no
-/// acknowledgement for 30 s of what was sent.
+/// Socket options that detect a dead peer even on an idle connection: after 30 s idle, 3 probes 10 s apart. Sent data
+/// that is unacknowledged for 30 s also ends the connection.
 enum SocketKeepAlive {
     static func enable(on channel: any Channel) {
         guard let options = channel.syncOptions, channel.remoteAddress?.protocol != .unix else { return }

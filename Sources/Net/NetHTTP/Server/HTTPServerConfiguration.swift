@@ -61,9 +61,10 @@ package struct HTTPServerConfiguration: Sendable {
     package var connectionsMax = 10_000
     /// HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds: Go clients send many.
     package var controlFramesMax = 100_000
-    /// Bytes not yet taken by the socket above which `HTTPResponseWriter.isWritable` is false.
+    /// The number of unsent bytes above which `HTTPResponseWriter.isWritable` is false.
     package var writeHighWatermarkBytes = 64 << 10
-    /// Bytes of a refused body that are read and dropped, so that the client gets to read the refusal.
+    /// The limit on the bytes of a rejected body that are read and dropped, so that the client gets to read the error
+    /// response.
     package var discardBytesMax = 64 << 20
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }

@@ -5,17 +5,17 @@ import NIOCore
 
 final class IncomingBody {
     private(set) var bytes = ByteBuffer()
-    /// nil until the service has decided.
+    /// The service's decision about the request; nil until it has decided.
     private(set) var admission: HTTPAdmission?
     private let shared: ServerShared
     private var share: BodyShare
     private var isDropped = false
     /// Called when the decision comes later than the request's end.
     var onDecision: (() -> Void)?
-    /// Set when the service reads the body while it arrives.
+    /// The buffer of a body that the service reads while it arrives; otherwise nil.
     private let stream: BodyBuffer?
 
-    /// The most bytes of a streamed body that wait for the service.
+    /// The limit on the bytes of a streamed body that wait for the service.
     static let streamBytesMax = 64 << 10
 
     init(shared: ServerShared, host: String, isStreamed: Bool = false) {
@@ -28,7 +28,7 @@ final class IncomingBody {
     /// Whether more of the body may be read now.
     var hasRoom: Bool { stream?.hasRoom ?? true }
 
-    /// The end of a streamed body; a failure tells its reader that the rest never comes.
+    /// Ends a streamed body. A failure tells its reader that the rest will not come.
     func finish(_ outcome: Result<Void, HTTPClientError>) { stream?.finish(outcome) }
 
     /// Asks the service about the head.
@@ -82,7 +82,7 @@ final class IncomingBody {
         context.refused(status: fault.status)
     }
 
-    /// No room for this body: it is read and dropped, and the answer is a refusal.
+    /// Rejects a body for which there is no room. The rest of it is read and dropped.
     private func overflow() {
         refused(.noRoom)
         drop()

@@ -33,7 +33,7 @@ enum ResponseOperation: Sendable {
 protocol ResponseSink: AnyObject {
     /// Carries out one operation of `writer`; ignores it when the writer is not the current one.
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter)
-    /// Flushes what was written.
+    /// Flushes the pending writes.
     func flushNow()
     /// Flushes at the end of this event-loop tick.
     func flushSoon()

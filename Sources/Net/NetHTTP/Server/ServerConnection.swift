@@ -59,7 +59,7 @@ final class ServerConnection {
         onExpiry()
     }
 
-    /// nil when the target cannot be decoded.
+    /// Builds a request from its head; nil if the target cannot be decoded.
     func makeRequest(method: String, target: String, headers: HTTPHeaders, version: Int) -> HTTPRequest? {
         var request = HTTPRequest(method: method, target: target, path: target)
         if method != "CONNECT" {

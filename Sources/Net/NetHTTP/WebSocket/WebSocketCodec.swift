@@ -2,7 +2,7 @@
 // must never hold more than `messageBytesMax` and never trap: every length comes from the peer.
 import NIOCore
 
-/// Why a WebSocket was ended by us; the raw value is the close code.
+/// The reason why this side closed a WebSocket. The raw value is the close code.
 enum WebSocketFault: UInt16, Error { case protocolError = 1002, tooLarge = 1009 }
 
 enum WebSocketEvent: Equatable {

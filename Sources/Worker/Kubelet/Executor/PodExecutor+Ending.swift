@@ -47,7 +47,7 @@ extension PodExecutor {
         return .containerRemoved(name: name, id: id)
     }
 
-    /// The log with what rotation put aside, the link to it, and the container's last message.
+    /// Removes a container's log with its rotated files, the link to it, and the termination message.
     private func removeLog(of status: ContainerStatus, _ context: PodContext) {
         do throws(FileError) {
             let (directory, name) = (Files.parent(of: status.logPath), Files.lastComponent(status.logPath))

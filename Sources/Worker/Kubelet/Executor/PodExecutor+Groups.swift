@@ -46,7 +46,7 @@ extension PodExecutor {
         }
     }
 
-    /// Removes what another driver's pods left behind, after the last of them.
+    /// Removes the top cgroups of another cgroup driver once its last pod is gone.
     func removeOldGroups() async {
         guard configuration.makesPodCgroups, let known = groups.known else { return }
         for driver in GroupDriver.allCases where driver != known.driver {

@@ -34,8 +34,8 @@ extension PodExecutor {
         return .resized(seen)
     }
 
-    /// Runtimes with virtual machines and NRI plugins use the pod's amounts. A refusal does not fail the resize, whose
-    /// limits are in place already (KEP-1287).
+    /// Reports the pod's new resources to the runtime, for VM runtimes and NRI plugins. An error does not fail the
+    /// resize, whose limits are already in place (KEP-1287).
     private func updateSandbox(_ context: PodContext) async {
         guard let id = context.sandbox?.id, let spec = context.pod["spec"] else { return }
         do throws(RuntimeError) {
@@ -74,7 +74,8 @@ extension PodExecutor {
         update.resources.memoryLimitBytes &- (update.before?.memoryLimitBytes ?? 0)
     }
 
-    /// A limit below what is in use would have the kernel kill a container. `limit`: of the pod's group.
+    /// Throws if a new memory limit is below the current usage, which would make the kernel kill a container. `limit`
+    /// is that of the pod's cgroup.
     private func checkMemory(
         _ updates: [ContainerResize], _ group: String, limit: Int64
     ) throws(ConfigurationError) {

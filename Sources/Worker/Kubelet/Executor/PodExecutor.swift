@@ -24,7 +24,7 @@ package final class PodExecutor: Sendable {
     package let records: PodRecords
     let imageMounts: ImageMounts
     package let devices: DevicePlugins
-    /// Gives containers what they alone may use.
+    /// Assigns exclusive CPUs, memory and devices to containers.
     package let topology: NodeTopology
     /// Devices of ResourceClaims.
     package let claims: PodClaims
@@ -36,7 +36,7 @@ package final class PodExecutor: Sendable {
     package let images: ImageSource
     package let users: UserNamespaces
     let cgroups: Cgroups
-    /// Where the runtime wants the pods' groups.
+    /// Determines the paths of the pods' cgroups, according to the runtime's cgroup driver.
     package let groups: RuntimeGroups
     let prober: ProbeExecutor
     let probeCounts = ProbeCounts()

@@ -9,8 +9,8 @@ package struct PodStatusWriter: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// Returns the version of the object that then has the status. `known` is what it had: members that are gone are
-    /// removed.
+    /// Writes a pod's status and returns the object's new version. `known` is the previous status; fields that the new
+    /// one lacks are removed.
     @discardableResult
     package func write(_ pod: JSON, known: JSON, _ status: JSON) async throws(StatusError) -> Int64 {
         var patch: JSON = ["metadata": ["uid": .string(pod.uid)]]

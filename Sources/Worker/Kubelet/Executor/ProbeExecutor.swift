@@ -55,7 +55,7 @@ package struct ProbeExecutor: Sendable {
 
     package func shutdown() async { await http.shutdown() }
 
-    /// `timeoutSeconds`: 0 for a hook, which has no time limit.
+    /// Runs a probe or a hook. `timeoutSeconds` is 0 for a hook, which has no time limit.
     package func run(
         _ action: ProbeAction, container: JSON, id: String, ip: String, timeoutSeconds: Int64
     ) async
@@ -163,7 +163,7 @@ package struct ProbeExecutor: Sendable {
         return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
     }
 
-    /// Where a `Location` leads: a whole URL, a path, or a name beside the present path.
+    /// Resolves a `Location` header, which is a whole URL, an absolute path or a relative path.
     static func redirect(
         _ location: String, from endpoint: HTTPEndpoint, _ path: String
     ) -> (endpoint: HTTPEndpoint, path: String)? {

@@ -63,7 +63,7 @@ package final class UserNamespaces: Sendable {
         }
     }
 
-    /// Takes over what a previous kubelet process gave these pods.
+    /// Loads the ID ranges that a previous kubelet process assigned to these pods.
     package func restore(_ uids: [String]) {
         for uid in uids where Files.exists(path(uid)) {
             do {

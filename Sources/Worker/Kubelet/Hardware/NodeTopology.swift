@@ -30,7 +30,7 @@ package final class NodeTopology: Sendable {
         }
     }
 
-    /// Frees what belongs to other pods than these.
+    /// Frees the CPUs and memory of all pods except these.
     package func keep(_ pods: Set<String>) {
         cpus?.keep(pods)
         memory?.keep(pods)
@@ -42,9 +42,9 @@ package final class NodeTopology: Sendable {
         memory?.apply(to: &resources, uid, container)
     }
 
-    /// Gives the pod's containers what they ask for; those that have it keep it. Throws `PodRefusalError` when the pod
-    /// cannot run here, and other errors when the next try may succeed. A pod that runs already is not refused for the
-    /// policy.
+    /// Assigns CPUs, memory and devices to the pod's containers; existing assignments stay. Throws `PodRefusalError` if
+    /// the pod cannot run here, and other errors if a retry may succeed. The topology policy never rejects a pod that
+    /// already runs.
     package func give(_ spec: PodSpec, isNew: Bool = true) async throws {
         guard let policy else { return try await give(spec, near: [:]) }
         try await turns.pass("pods") { [self] in

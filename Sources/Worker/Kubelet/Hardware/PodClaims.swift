@@ -17,7 +17,7 @@ package final class PodClaims: Sendable {
         var records: [String: ClaimRecord] = [:]
         /// Releases in progress in the background.
         var releases: [String: Task<Void, Never>] = [:]
-        /// Why claims are not released yet, as logged, and when the next try is.
+        /// For claims that could not be released: the error that was logged, and the time of the next attempt.
         var problems: [String: (text: String, retryAt: Nanoseconds)] = [:]
     }
 

@@ -35,8 +35,8 @@ final class ImagePulls: Sendable {
         places = pullsMax.map(Places.init)
     }
 
-    /// nil when the caller was cancelled. `record` runs the pull and writes down what it brings: once, for all callers
-    /// that share it, and also when none of them waits any more.
+    /// Pulls an image, sharing the pull with other callers; nil if the caller was cancelled. `record` runs the pull and
+    /// stores its result. It is called once for all callers, even if none of them is still waiting.
     func pull(
         _ image: String, _ logins: [RegistryLogin], _ sandbox: SandboxConfig,
         record: @escaping @Sendable (_ pull: @Sendable () async -> Outcome) async -> Outcome
@@ -56,7 +56,7 @@ final class ImagePulls: Sendable {
         return await Self.wait(for: task)
     }
 
-    /// Tries one pair of credentials after the other; the last refusal stands when none is good.
+    /// Tries each set of credentials in order. If none works, the last error is the result.
     private func carryOut(_ key: Key, _ sandbox: SandboxConfig) async -> Outcome {
         let began = Clock.steady()
         var attempts: [RegistryLogin?] = key.logins

@@ -37,7 +37,7 @@ package final class ImageSource: Sendable {
     private let pulls: ImagePulls
     private let uses = Mutex(ImageUses())
 
-    /// `pullsMax`: nil for any number at a time.
+    /// `pullsMax` limits the concurrent pulls; nil for no limit.
     package init(
         runtime: any ContainerRuntime, objects: ObjectCache, pulled: PulledImages, nodeConfiguration: String? = nil,
         plugins: CredentialPlugins, pullsMax: Int? = nil, logger: Logger
@@ -216,7 +216,7 @@ package final class ImageSource: Sendable {
 // MARK: images on the node
 
 extension ImageSource {
-    /// Changes the records; a failure is logged with what follows from it, and gives nil.
+    /// Changes the records. On failure it logs the error with its consequence, and returns nil.
     @discardableResult
     private func note<Value: Sendable>(
         _ consequence: String, _ change: (inout PulledImages) throws(FileError) -> Value

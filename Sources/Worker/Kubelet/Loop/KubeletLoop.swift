@@ -120,7 +120,7 @@ package final class KubeletLoop: Sendable {
         var burstableMilliCPU: Int64?
     }
 
-    /// Runs until the task is cancelled; what runs on the node keeps running.
+    /// Runs until the task is cancelled. The pods keep running after that.
     package func run() async {
         var state = State(
             pods: NodePods(

@@ -36,7 +36,7 @@ package struct KubeletFigures: Sendable, Equatable {
         }
     }
 
-    /// Takes in what the runtime shows.
+    /// Counts the running pods and the containers that the runtime reports.
     mutating func count(_ seen: [String: PodSeen]) {
         runningPods = seen.values.filter { $0.sandboxes.contains(where: \.isReady) }.count
         containers = [:]

@@ -34,7 +34,7 @@ package struct PodSource: Sendable {
         }
     }
 
-    /// nil for a pod that only shows a component of the host.
+    /// The pod, or nil if it only represents one of Tern's built-in components.
     @Sendable private static func own(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
 
     /// Runs until the task is cancelled.

@@ -10,7 +10,7 @@ struct HealthPort: Sendable {
     /// When the kubelet last polled all pods; nil before the first time.
     let lookedAt: @Sendable () -> Nanoseconds?
 
-    /// nil when the port is taken: that is reported, and the kubelet does without it.
+    /// Starts the health server. If the port is in use, logs that and returns nil; the kubelet runs without it.
     func start(group: any EventLoopGroup, logger: Logger) async -> HTTPServer? {
         let service = HTTPClosureService { request, response in
             guard request.path == "/healthz" else { return response.plain(404, "404 page not found\n") }

@@ -89,7 +89,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a
+    /// The verbs that the caller must all be authorized for. A WebSocket begins with GET, so a call that reaches into a
     /// container needs `create` as well.
     package func verbs(_ method: String) -> [String] {
         let verb = Self.verb(method)

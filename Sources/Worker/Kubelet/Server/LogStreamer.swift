@@ -122,7 +122,7 @@ package struct LogStreamer: Sendable {
         return isMore
     }
 
-    /// Converts whole lines of the file to what the client gets; an incomplete line waits for its rest.
+    /// Converts whole lines of the file to the client's format. An incomplete line waits for its rest.
     private func translate(_ bytes: ArraySlice<UInt8>, _ cursor: inout Cursor) -> ByteBuffer {
         var out = ByteBuffer()
         var pending = cursor.rest + bytes
@@ -148,7 +148,7 @@ package struct LogStreamer: Sendable {
     }
 }
 
-/// Set once, from any thread.
+/// A flag that is set once, from any thread.
 final class ClosedFlag: Sendable {
     private let flag: Atomic<Bool>
     init(_ flag: consuming Atomic<Bool>) { self.flag = flag }

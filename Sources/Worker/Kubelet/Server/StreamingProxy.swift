@@ -50,7 +50,8 @@ struct StreamingProxy: Sendable {
         }
     }
 
-    /// A SPDY connection to the runtime's streaming server; answers with the refusal and returns nil otherwise.
+    /// Opens a SPDY connection to the runtime's streaming server. On failure, sends the error to the client and returns
+    /// nil.
     func upgraded(
         _ response: HTTPResponseWriter, url: String, headers: [(String, String)]
     ) async
@@ -76,7 +77,8 @@ struct StreamingProxy: Sendable {
     private static let portsMax = 32
     static let tunnelProtocol = "SPDY/3.1+portforward.k8s.io"
 
-    /// SPDY as it is, SPDY inside the binary messages of a WebSocket (what kubectl does), or channels of a WebSocket.
+    /// Forwards ports over plain SPDY, over SPDY inside a WebSocket (as kubectl does), or over the channels of a
+    /// WebSocket.
     func portForward(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, url: String, ports: [Int32]
     ) async {
@@ -164,7 +166,7 @@ enum RemoteCommandProtocol: String, Sendable, CaseIterable {
     /// The client offered no subprotocol.
     case unnamed = ""
 
-    /// Bytes go as base64 in text messages.
+    /// Whether data is sent as base64 in text messages.
     var isText: Bool { self == .v4Text || self == .v1Text }
     /// The outcome of a command is a Status; older protocols carry its message alone.
     var hasStatus: Bool { self == .v5 || self == .v4 || self == .v4Text }

@@ -43,7 +43,7 @@ final class ClaimMetrics: Sendable {
     private struct State {
         var measuredAt: Nanoseconds?
         var shown: Set<[String]> = []
-        /// Whose server has not answered yet.
+        /// The volumes whose server has not answered yet.
         var waiting: Set<[String]> = []
     }
     private let families: [MetricFamily]

@@ -14,7 +14,7 @@ package struct DirectoryUsage: Sendable, Equatable {
         try measure(try TenantDirectory(path))
     }
 
-    /// Files that vanish meanwhile are no failure: containers continue working.
+    /// Measures a directory. Files that vanish meanwhile are ignored, because containers keep running.
     package static func measure(_ directory: TenantDirectory) throws(FileError) -> DirectoryUsage {
         guard let root = directory.status else { throw FileError("stat", directory.path) }
         var usage = DirectoryUsage()

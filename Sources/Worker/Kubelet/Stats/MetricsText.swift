@@ -31,7 +31,7 @@ struct MetricsText {
             (self.labels, self.value, self.at) = (labels, String(value), at)
         }
 
-        /// Seconds from nanoseconds, exactly.
+        /// A sample in seconds, converted from nanoseconds without rounding.
         init(_ labels: String, seconds nanoseconds: Int64, at: Nanoseconds? = nil) {
             let (whole, rest) = max(0, nanoseconds).quotientAndRemainder(dividingBy: .second)
             let fraction = String(rest + .second).dropFirst()

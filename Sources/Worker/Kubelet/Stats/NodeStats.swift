@@ -33,7 +33,7 @@ package struct InterfaceUsage: Sendable, Equatable {
 package struct ContainerUsage: Sendable {
     package var name: String
     package var id: String
-    /// Its group's path; empty for one without.
+    /// The path of the container's cgroup; empty if it has none.
     package var groupPath = ""
     package var image = ""
     package var startedAt: Nanoseconds = 0

@@ -22,7 +22,7 @@ package final class StatsCollector: Sendable {
     }
     private struct State {
         var last: (stats: NodeStats, at: Nanoseconds)?
-        /// By cgroup path: the sample from which the next rate is computed, and the last rate.
+        /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
         var rates: [String: Int64] = [:]
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
@@ -187,7 +187,7 @@ package final class StatsCollector: Sendable {
         } catch { return nil }
     }
 
-    /// Disks by the names that dashboards look for.
+    /// Replaces the disks' device numbers with the `/dev` names that dashboards expect.
     private func named(_ usage: GroupUsage) -> GroupUsage {
         var result = usage
         for i in result.disks.indices {
@@ -232,7 +232,7 @@ package final class StatsCollector: Sendable {
 }
 
 extension FileSystemUsage {
-    /// Zero everywhere when nothing is there.
+    /// The usage of the file system at `path`; all zero if it cannot be read.
     init(at path: String) {
         self.init()
         guard let found = FileSystemRoom.read(path) else { return }

@@ -89,7 +89,7 @@ package enum StatsSummary {
         return json
     }
 
-    /// nil where the kernel measures nothing.
+    /// The I/O pressure of a cgroup; nil if the kernel does not measure it.
     private static func disk(_ at: JSON, _ group: GroupUsage?) -> JSON? {
         pressure(group?.diskPressure).map { ["time": at, "psi": $0] }
     }

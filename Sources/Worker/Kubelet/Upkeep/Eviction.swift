@@ -42,7 +42,8 @@ package struct Eviction: Sendable {
 
     package init(_ thresholds: EvictionThresholds) { self.thresholds = thresholds }
 
-    /// `mayFreeImages`: images could still make room on the disks, which comes before any pod.
+    /// Decides on pressure conditions and evictions. `mayFreeImages` says that removing images could still free disk
+    /// space, which is tried before evicting any pod.
     package mutating func decide(_ stats: NodeStats, mayFreeImages: Bool, now: Nanoseconds) -> Decision {
         var decision = Decision()
         let shortages = shortages(stats)

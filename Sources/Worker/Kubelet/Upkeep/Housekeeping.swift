@@ -37,7 +37,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Again after a failure; what is in place costs nothing.
+    /// Updates the CPU shares of the QoS cgroups. It retries after a failure, and costs nothing if they are up to date.
     private func shareCPU() async {
         guard let burstable = await loop.ask({ $0.knowsWhatRuns ? $0.burstableMilliCPU : nil }) ?? nil else { return }
         await executor.shareCPU(burstable: burstable)

@@ -12,7 +12,7 @@ package struct AddressGroup: Sendable {
     /// A lower-ranked worker that keeps announcing an address for this long cannot hear this one, so it is left the
     /// address.
     package static let deafMilliseconds: Int64 = 1000
-    /// How often a new address is announced, since a frame may be lost.
+    /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
     /// Beyond these limits beacons are ignored.
     static let (peersMax, addressesMax) = (2048, 4096)

@@ -9,7 +9,7 @@ package struct LinkAddress: Hashable, Comparable, Sendable, CustomStringConverti
 
     package init(value: UInt64) { self.value = value & 0xffff_ffff_ffff }
 
-    /// Nil unless there are six bytes.
+    /// An Ethernet address; nil unless there are exactly six bytes.
     package init?(_ bytes: some Collection<UInt8>) {
         guard bytes.count == Self.bytesCount else { return nil }
         value = bytes.reduce(0) { $0 << 8 | UInt64($1) }

@@ -70,7 +70,7 @@ package final class LinkPort {
         return (frames, groups)
     }
 
-    /// False when the kernel did not take the frame: the device is down, or its queue is full.
+    /// Sends a frame. Returns false if the kernel rejects it, because the device is down or its queue is full.
     @discardableResult
     package func send(_ frame: [UInt8]) -> Bool { Glibc.send(arp, frame, frame.count, 0) == frame.count }
 
@@ -119,7 +119,7 @@ package enum NetworkDevices {
 }
 
 extension Links {
-    /// Nil for a device without an Ethernet address, and for the loopback device, whose address is 0.
+    /// The Ethernet address of a device; nil if it has none, or for the loopback device, whose address is 0.
     func linkAddress(of index: UInt32) throws(NetlinkError) -> LinkAddress? {
         let replies = try socket.dump(Self.link(Int(RTM_GETLINK), index), "read link \(index)")
         let address = replies.lazy.compactMap {

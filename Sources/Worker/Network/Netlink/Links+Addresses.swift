@@ -9,7 +9,7 @@ extension Links {
         var address: IPAddress
         var range: CIDR
         var device: UInt32
-        /// Known beyond the node itself.
+        /// Whether the address has a scope beyond the node itself.
         var isWide: Bool
         /// Whether the address may be given to other machines: it is permanent and unique.
         var isLasting: Bool

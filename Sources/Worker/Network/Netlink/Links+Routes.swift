@@ -131,7 +131,8 @@ extension Links {
         Set(try dumpRoutes(.v6, UInt8(RTPROT_RA)) { $1[UInt16(RTA_OIF.rawValue)].map(Self.number) })
     }
 
-    /// `origin`: nil for whatever is in the main table. `read` gets the length of a route's prefix and its attributes.
+    /// Lists the routes with this `origin` or, if that is nil, all in the main table. `read` gets a route's prefix
+    /// length and attributes.
     private func dumpRoutes<Route>(
         _ family: IPFamily, _ origin: UInt8?, _ read: (UInt8, [UInt16: [UInt8]]) -> Route?
     ) throws(NetlinkError) -> [Route] {

@@ -91,7 +91,7 @@ final class NetlinkSocket {
         try exchange(request, what, ignoring: ignoring) { _ in }
     }
 
-    /// Sends a dump request and returns what came.
+    /// Sends a dump request and returns the replies.
     func dump(_ request: NetlinkRequest, _ what: String) throws(NetlinkError) -> [NetlinkReply] {
         var replies: [NetlinkReply] = []
         try dump(request, what) { replies.append($0) }
@@ -122,7 +122,7 @@ final class NetlinkSocket {
         }
     }
 
-    /// True when the answer is complete.
+    /// Handles the received messages. Returns true once the answer is complete.
     private func consume(
         _ bytes: [UInt8], _ what: String, _ ignoring: [Int32], _ each: (NetlinkReply) -> Void
     ) throws(NetlinkError) -> Bool {

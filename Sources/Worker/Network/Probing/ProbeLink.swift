@@ -14,7 +14,7 @@ package final class ProbeLink {
         var other: End { self == .pod ? .world : .pod }
     }
 
-    /// How long another process may ask; a link that is older was left by one that was killed.
+    /// How long another process may use the link for a probe. An older link was left by a process that was killed.
     private static let waitSecondsMax = 3
     /// `VETH_INFO_PEER` of `linux/veth.h`.
     private static let peer = 1
@@ -81,7 +81,7 @@ package final class ProbeLink {
 }
 
 extension Links {
-    /// `peer`: the number of the attribute that describes the second device.
+    /// Creates a veth pair. `peer` is the number of the attribute that describes the second device.
     fileprivate func addPair(_ first: String, _ second: String, peer: Int) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
         request.append(structure: ifinfomsg())

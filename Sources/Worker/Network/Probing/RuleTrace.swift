@@ -30,7 +30,7 @@ package struct TraceStep: Hashable, Sendable {
         (self.packet, self.place, self.isDrop) = (packet, place, isDrop)
     }
 
-    /// Nil for another message.
+    /// Parses a netlink message; nil unless it is an nftables trace.
     init?(_ message: ArraySlice<UInt8>) {
         let header = MemoryLayout<nlmsghdr>.size
         let payload = Array(message.dropFirst(header))

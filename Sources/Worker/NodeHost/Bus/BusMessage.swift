@@ -58,7 +58,7 @@ package struct BusMessage: Sendable, Equatable {
         return message.bytes + body
     }
 
-    /// How many bytes the message has that begins here; nil while too few are there to tell.
+    /// The size of the message at the start of `bytes`; nil until its fixed header has arrived.
     package static func size(of bytes: [UInt8]) throws(BusError) -> Int? {
         guard bytes.count >= fixedBytes else { return nil }
         guard bytes[0] == littleEndian, bytes[3] == 1 else { throw BusError("no message of D-Bus version 1") }

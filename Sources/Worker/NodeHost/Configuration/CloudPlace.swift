@@ -8,7 +8,7 @@ package struct CloudPlace: Sendable, Equatable {
 
     /// A cloud controller initialises the node (`--cloud-provider external`).
     package var hasController = false
-    /// The node's name with the provider; empty: the controller finds it out.
+    /// The node's ID at the cloud provider; if empty, the cloud controller looks it up.
     package var providerID = ""
     /// An operator chose the node's addresses: the controller must keep them.
     package var isAddressChosen = false

@@ -33,29 +33,29 @@ package struct KubeletConfiguration: Sendable {
     /// Pods' groups are in `<cgroupRoot>/kubepods`.
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
-    /// The cgroup driver, for a runtime that does not say; nil: unknown.
+    /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package var groupDriver: GroupDriver?
     /// systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
     package var systemd = SystemdUnits()
-    /// When a container has too little memory, the kernel ends one of its processes instead of all.
+    /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Labels beside `kubernetes.io/{hostname,os,arch}`, which the node gets where it lacks them.
     package var labels: [String: String] = [:]
     /// `key=value:Effect` split up; set when the node is created.
     package var taints: [(key: String, value: String, effect: String)] = []
-    /// CPUs that no container gets for itself; nil: containers of all pods share all CPUs.
+    /// The CPUs that are never assigned exclusively; nil if containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package var topology = TopologySettings()
     package var swapBehavior = SwapBehavior.noSwap
     package var registersNode = true
-    /// How pods end when the machine shuts down; nil: with it.
+    /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package var shutdown: ShutdownPlan?
     package var logind = Logind()
     package var limits = NodeLimits()
     package var cloud = CloudPlace()
-    /// Processes and threads that one pod may have; 0: any number.
+    /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
@@ -70,7 +70,7 @@ package struct KubeletConfiguration: Sendable {
     package var housekeepingEvery: Nanoseconds = .seconds(10)
     /// User and group ids for pods with user namespaces of their own.
     package var userIDs = UserRanges.everything
-    /// Images that are pulled at a time; nil: any number.
+    /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
     /// Shares of a disk that must stay free, and memory: below it pods are evicted.
     package var evictionThresholds = EvictionThresholds()

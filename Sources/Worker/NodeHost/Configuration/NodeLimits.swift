@@ -8,7 +8,7 @@ package struct NodeLimits: Sendable, Equatable {
     /// The resources reserved for the machine's own programs. `kubeReserved` is for the worker and its runtime.
     package var systemReserved = ReservedAmounts()
     package var kubeReserved = ReservedAmounts()
-    /// Thousandths of the CPUs that were named one by one, in place of those amounts; nil: none were.
+    /// The reserved CPU if specific CPUs were listed. It then replaces the CPU amounts above.
     package var reservedMilliCPU: Int64?
     package var containerLogBytesMax: Int64 = 10 << 20
     package var containerLogFilesMax = 5
@@ -20,8 +20,8 @@ package struct NodeLimits: Sendable, Equatable {
 }
 
 extension MachineFacts {
-    /// Takes in what pods cannot request: the reserved amounts, and what must stay free, or pods are evicted.
-    /// `processors`: those that no container gets for itself; they are the whole reservation.
+    /// Sets the amounts that pods cannot request: the reserved ones plus the eviction thresholds. `processors`, if
+    /// given, are the whole CPU reservation.
     package mutating func reserve(_ limits: NodeLimits, processors: CPUSet?, _ thresholds: EvictionThresholds) {
         reserved = limits.systemReserved + limits.kubeReserved
         reservedMilliCPU =

@@ -5,8 +5,7 @@ import Glibc
 import System
 
 extension Cgroups {
-    /// Moves the processes at the top into a group below it, so that pods get controllers. Returns what could not be
-    /// done.
+    /// Moves the processes in the root cgroup into a child, so that pods can get controllers. Returns the errors.
     package func clearTop() -> [FileError] {
         // The machine's real top has no `cgroup.type`, and neither has version 1.
         guard Files.exists(mount + "/cgroup.type") else { return [] }
@@ -23,7 +22,7 @@ extension Cgroups {
         } catch { return [error] }
     }
 
-    /// A process that has ended meanwhile is no error.
+    /// Moves a process into a cgroup. It is not an error if the process has ended.
     private func move(_ pid: String, to path: String) throws(FileError) {
         do throws(FileError) { try Files.set(path, pid) } catch { guard error.code == ESRCH else { throw error } }
     }

@@ -6,7 +6,7 @@ import CRI
 import Glibc
 import System
 
-/// One version of the kernel's interface: where groups stand and which file says what. Pure but for reading.
+/// One version of the kernel's cgroup interface: the paths of cgroups and the meaning of their files. It only reads.
 protocol CgroupLayout: Sendable {
     /// The directories below which every group exists.
     var hierarchies: [String] { get }
@@ -38,8 +38,8 @@ package struct Cgroups: Sendable {
     /// Whether a group has a file of version 2: some depend on how the kernel was built and started.
     package func has(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
 
-    /// Makes the group with everything above it and sets the limits. Returns what the kernel refused; throws when
-    /// systemd does not make the group.
+    /// Creates the cgroup with its parents and sets the limits. Returns the kernel's errors; throws if systemd does not
+    /// create the cgroup.
     package func make(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
         try startSlices(group, resources)
         var problems: [FileError] = []
@@ -83,7 +83,7 @@ package struct Cgroups: Sendable {
         problems += write(try layout.preparation(path))
     }
 
-    /// Changes the limits of a group that exists. Returns what the kernel refused.
+    /// Changes the limits of an existing cgroup. Returns the kernel's errors.
     package func limit(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
         if let unit = Self.unit(group) {
             try units.set(unit, SliceProperties.limits(resources, isVersion2: isVersion2))
@@ -149,7 +149,7 @@ package struct Cgroups: Sendable {
         return false
     }
 
-    /// Processes of other PID namespaces are listed as 0: they are none of this kubelet's.
+    /// Kills the processes of a cgroup. Those of other PID namespaces are listed as 0, and are skipped.
     private func killProcesses(_ path: String) throws(FileError) {
         for line in try Files.text(path + "/cgroup.procs").split(separator: "\n") {
             if let process = pid_t(line), process > 1 { kill(process, SIGKILL) }

@@ -47,7 +47,7 @@ package struct DriverFinding: Sendable {
         askedAt = nil
     }
 
-    /// Why no pod can start; nil when there is no reason.
+    /// The reason why no pod can start; nil if pods can start.
     package func problem(now: Nanoseconds) -> String? {
         if let refusal, now &- refusal.at < Self.refusalCounts {
             return isGuess

@@ -10,7 +10,7 @@ package struct GroupPressure: Sendable, Equatable {
 
     /// The time in which at least one process was stalled.
     package private(set) var some = Stall()
-    /// All of them waited.
+    /// The time in which all processes were stalled.
     package private(set) var full = Stall()
 
     /// Parses lines such as `some avg10=0.00 avg60=0.12 avg300=0.00 total=4711`; nil if they are malformed.

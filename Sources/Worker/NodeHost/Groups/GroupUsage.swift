@@ -2,7 +2,7 @@
 // file that is not there gives no figure: controllers differ between machines.
 import System
 
-/// Bytes, nanoseconds and counts since the group was made.
+/// The resource usage of a cgroup. Counters accumulate from its creation.
 package struct GroupUsage: Sendable, Equatable {
     package struct Disk: Sendable, Equatable {
         /// `major:minor`.
@@ -35,7 +35,7 @@ package struct GroupUsage: Sendable, Equatable {
     package var majorPageFaults: Int64 = 0
     package var processes: Int64 = 0
     package var disks: [Disk] = []
-    /// nil where the kernel does not measure it.
+    /// The pressure stall figures; nil where the kernel does not measure them.
     package var cpuPressure: GroupPressure?
     package var memoryPressure: GroupPressure?
     package var diskPressure: GroupPressure?

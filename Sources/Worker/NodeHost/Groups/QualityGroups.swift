@@ -33,7 +33,8 @@ package final class QualityGroups: Sendable {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }
 
-    /// Returns what the kernel refused; throws when systemd does not make the groups.
+    /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
+    /// cgroups.
     package func share(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)

@@ -16,7 +16,7 @@ package final class RuntimeGroups: Sendable {
         self.finding = Mutex(finding)
     }
 
-    /// nil while the driver is unknown.
+    /// The paths of the pods' cgroups; nil while the cgroup driver is unknown.
     package var known: PodGroups? {
         finding.withLock { finding in
             guard let finding else { return PodGroups(root: root, driver: .cgroupfs) }

@@ -50,7 +50,8 @@ package enum SliceProperties {
         return properties
     }
 
-    /// Microseconds of CPU time in each second, rounded up, so that the containers inside get theirs; -1: any.
+    /// The CPU quota in microseconds per second, rounded up so that the containers inside get their own in full; -1 for
+    /// no limit.
     private static func quota(_ resources: ContainerResources) -> Int64 {
         guard resources.cpuQuota > 0 else { return -1 }
         let period = resources.cpuPeriod > 0 ? resources.cpuPeriod : Resources.cpuPeriodMicroseconds

@@ -7,7 +7,7 @@ import System
 package enum LogFile {
     private static let blockBytes = 16384
 
-    /// The folder with the logs of a container. It and the pod's folder above it are no links.
+    /// The directory with a container's logs. Neither it nor the pod's directory above it may be a link.
     package static func folder(of path: String) throws(FileError) -> TenantDirectory {
         let own = Files.parent(of: path)
         let all = Files.parent(of: Files.parent(of: own))
@@ -37,7 +37,7 @@ package enum LogFile {
         return newline.map { $0 + 1 } ?? 0
     }
 
-    /// Where the last line that is whole ends: a size that was asked for during a write may lie within a line.
+    /// The offset after the last complete line. A size that was read during a write may lie within a line.
     package static func endOfLines(_ file: OpenFile, size: Int64) throws(FileError) -> Int64 {
         try lastNewline(file, size) { _ in true }.map { $0 + 1 } ?? 0
     }

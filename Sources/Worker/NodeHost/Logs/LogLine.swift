@@ -11,7 +11,7 @@ package struct LogLine: Sendable, Equatable {
     /// The line's content, with its newline unless the line is partial.
     package var bytes: [UInt8]
 
-    /// nil for bytes that are no such line.
+    /// Parses a line in the CRI or Docker log format; nil if it is malformed.
     package init?(_ raw: ArraySlice<UInt8>) {
         guard let line = raw.first == UInt8(ascii: "{") ? Self.docker(raw) : Self.plain(raw) else { return nil }
         self = line

@@ -72,7 +72,7 @@ package final class KubeletTimes: Sendable {
     package func started(after time: Nanoseconds) { starts.observe(Double(time) / 1e9) }
     package func evicted(_ signal: String) { evictions.add(1, [signal]) }
 
-    /// `plugin`: the member of the volume that names its kind.
+    /// Records a mount. `plugin` is the field of the volume that names its kind.
     package func mounted(_ plugin: String, isGood: Bool, since start: Nanoseconds) {
         mounts.observe(
             Self.seconds(from: start, to: Clock.steady()),

@@ -21,7 +21,7 @@ package struct RuntimeMetrics: Sendable {
             ])
     }
 
-    /// `method`: as in the runtime's interface, `RunPodSandbox`.
+    /// Records a call to the runtime. `method` is its CRI name, such as `RunPodSandbox`.
     package func note(_ method: String, seconds: Double, isGood: Bool) {
         let labels = [Self.operation(method)]
         calls.add(1, labels)

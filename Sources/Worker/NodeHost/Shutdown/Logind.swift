@@ -15,12 +15,12 @@ package struct Logind: Sendable {
     private static let path = "/org/freedesktop/login1"
     private static let interface = "org.freedesktop.login1.Manager"
     private static let lookMilliseconds: Int32 = 500
-    /// How often and how long to wait until new settings are in place.
+    /// The number of checks for new settings to take effect, and the pause between them.
     private static let (rereads, rereadMicroseconds) = (30, UInt32(100_000))
 
     /// The socket of the system's message bus.
     package var bus: String
-    /// Where its settings may be extended.
+    /// The location for additions to logind's settings.
     package var settings: String
 
     package init(

@@ -12,7 +12,7 @@ package struct MachineFacts: Sendable, Equatable {
     package var memoryBytes: Int64 = 0
     /// The memory that pods cannot request: upstream's hard eviction threshold, or more.
     package var reservedMemoryBytes: Int64 = 100 << 20
-    /// Bytes that are set aside in huge pages, by resource, and those of them that pods cannot request.
+    /// The bytes that are set aside in huge pages, by resource. The next field has the part that pods cannot request.
     package var hugePages: [String: Int64] = [:]
     package var reservedHugePages: [String: Int64] = [:]
     package var swapBytes: Int64 = 0
@@ -35,7 +35,7 @@ package struct MachineFacts: Sendable, Equatable {
 
     package init() {}
 
-    /// The most paths that `throttlingPaths` lists.
+    /// The maximum number of paths that `throttlingPaths` lists.
     private static let throttlingPathsMax = 32
 
     package static func read(rootDirectory: String) -> MachineFacts {
@@ -61,7 +61,7 @@ package struct MachineFacts: Sendable, Equatable {
         return facts
     }
 
-    /// Takes in the huge pages and what is reserved on each NUMA node.
+    /// Records the huge pages, and the memory that is reserved on each NUMA node.
     package mutating func set(_ machine: MachineMemory, reserved: [Int: [String: Int64]]?) {
         hugePages = machine.hugePages
         for (name, bytes) in (reserved ?? [:]).values.joined() {
@@ -119,7 +119,7 @@ package struct Disk: Sendable, Equatable {
 /// Room on a file system in bytes and in files.
 package struct FileSystemRoom {
     package private(set) var disk: Disk
-    /// Unlike the free ones, these do not count what only root may fill.
+    /// The bytes in use. They do not include the space that is reserved for root, which is not free either.
     package var usedBytes: Int64
     package private(set) var inodes: Int64
     package var freeInodes: Int64

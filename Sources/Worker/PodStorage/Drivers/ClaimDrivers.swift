@@ -24,7 +24,7 @@ package final class ClaimDrivers: Sendable {
     private struct State {
         /// Several sockets may register one driver while it is replaced; the last one counts.
         var drivers: [String: [Driver]] = [:]
-        /// When the devices of a driver go from the API; "": those of all drivers.
+        /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
         var wipes: [String: Nanoseconds] = ["": 0]
     }
 

@@ -17,7 +17,7 @@ enum ClaimAPI {
 
 /// A driver's answer about one device of a claim.
 package struct PreparedDevice: Sendable, Equatable, ProtobufMessage {
-    /// The claim's requests that got it; empty: all.
+    /// The claim's requests that got this device; empty for all.
     package var requests: [String] = []
     /// The names by which the runtime knows its parts (CDI).
     package var names: [String] = []

@@ -162,7 +162,7 @@ package final class DevicePlugins: Sendable {
         state.withLock { if $0.plugins[resource] == nil { $0.ledger.set(resource, [:]) } }
     }
 
-    /// nil when another plugin has taken its place already.
+    /// Removes a plugin whose connection was lost, and returns it; nil if another plugin has already replaced it.
     private func lose(_ resource: String, _ channel: GRPCChannel) -> Plugin? {
         state.withLock { state -> Plugin? in
             guard state.plugins[resource]?.channel === channel else { return nil }

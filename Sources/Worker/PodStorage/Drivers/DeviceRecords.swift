@@ -29,7 +29,7 @@ struct DeviceRecords: Sendable {
             JSON.object(JSONObject(uniqueMembers: members)).serialized(), to: path, mode: 0o600, isDurable: true)
     }
 
-    /// nil when the pod has none; a record that cannot be read is an error, since its devices may be in use.
+    /// Reads a pod's devices; nil if it has none. An unreadable record is an error, since its devices may be in use.
     func read(_ uid: String) throws -> DeviceLedger.PodGrants? {
         let path = path(uid)
         guard Files.exists(path) else { return nil }

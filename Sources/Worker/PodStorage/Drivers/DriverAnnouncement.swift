@@ -6,7 +6,7 @@ package struct DriverIdentity: Sendable, Equatable {
     package var name: String
     /// The driver's name for this node.
     package var nodeID: String
-    /// The most volumes that can be attached; 0: no limit.
+    /// The maximum number of volumes that can be attached; 0 for no limit.
     package var volumesMax: Int64
     package var topology: [String: String]
 
@@ -32,8 +32,8 @@ package enum DriverAnnouncement {
         ]
     }
 
-    /// The change that tells the Node of a driver; nil when it knows. A label that has another value already is an
-    /// error: volumes would be made where the node is not.
+    /// The patch that adds a driver to the Node; nil if it is already there. A topology label with another value is an
+    /// error, because volumes would be created where the node is not.
     package static func patchNode(_ node: JSON, adding driver: DriverIdentity) throws(VolumeError) -> JSON? {
         for (key, value) in driver.topology.sorted(by: { $0.key < $1.key }) {
             guard let known = node.labels[key], known != value else { continue }

@@ -58,7 +58,7 @@ enum DriverAbility: Int64, Sendable {
     /// Volumes are staged once a node before they are published to each pod.
     case staging = 1
     case expansion = 3
-    /// The driver tells access by one pod from access by several pods of a node.
+    /// The driver distinguishes access by one pod from access by several pods of a node.
     case singleWriter = 5
     /// The driver gives the volume to the pod's group.
     case mountGroup = 6
@@ -83,7 +83,7 @@ package struct VolumeUse: Sendable, Equatable {
     package var accessMode = "ReadWriteOnce"
     package init() {}
 
-    /// `group`: for drivers that give the volume to a group themselves.
+    /// Encodes the volume capability. `group` is for drivers that set the volume's group ownership themselves.
     func write(_ w: inout ProtobufWriter, group: Int64?, _ abilities: Set<DriverAbility>) {
         if isBlock {
             w.message(1) { _ in }

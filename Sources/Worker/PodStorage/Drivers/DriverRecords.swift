@@ -121,7 +121,7 @@ struct DriverFolders: Sendable {
         }
     }
 
-    /// Unmounts what a driver left in a volume's directory, and removes that.
+    /// Unmounts anything that a driver left in a volume's directory, and removes the directory.
     static func clear(_ directory: String) throws(FileError) {
         for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) }
         try Files.removeTree(directory)

@@ -8,7 +8,7 @@ package struct DriverVolume: Sendable, Equatable {
     package var driver: String
     /// The driver's own name of the volume.
     package var handle: String
-    /// It lives with its pod.
+    /// Whether the volume is created and deleted with its pod.
     package var isEphemeral = false
     package var isReadOnly = false
     /// Pods of one node at a time write to it.

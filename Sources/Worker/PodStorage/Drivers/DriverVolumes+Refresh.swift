@@ -6,7 +6,7 @@ import Logging
 import Pods
 
 extension DriverVolumes {
-    /// Returns what failed.
+    /// Refreshes the pod's mounted volumes, and returns the errors.
     package func refresh(_ pod: JSON, group: gid_t?) async -> [VolumeError] {
         var problems: [VolumeError] = []
         for one in mounted(pod.uid) {
@@ -48,7 +48,7 @@ extension DriverVolumes {
         logger.notice("a volume has grown", metadata: ["volume": "\(volume.name)", "bytes": "\(bytes)"])
     }
 
-    /// The claim's new status: its size, without what is said of growing.
+    /// The patch for a claim's status after a resize: it sets the new size and removes the resize conditions.
     package static func growth(of claim: JSON, to size: JSON) -> JSON {
         let passing = ["Resizing", "FileSystemResizePending", "ControllerResizeError", "NodeResizeError"]
         let conditions = (claim["status", "conditions"]?.elements ?? []).filter {

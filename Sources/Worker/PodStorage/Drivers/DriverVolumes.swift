@@ -59,7 +59,7 @@ package final class DriverVolumes: Sendable {
         state.withLock { $0.mounted[uid]?.sorted { $0.key < $1.key }.map(\.value) ?? [] }
     }
 
-    /// Finds what a previous kubelet process mounted. To be called before the node's status is reported.
+    /// Finds the volumes that a previous kubelet process mounted. Must be called before the node's status is reported.
     package func restore() {
         func tell(_ error: any Error) {
             logger.error("a volume of an earlier kubelet is not known", metadata: ["error": "\(error)"])
@@ -104,7 +104,8 @@ package final class DriverVolumes: Sendable {
         }
     }
 
-    /// nil also for a damaged note: the volume is then mounted once more, and its note written again.
+    /// Reads a volume's record; nil if it is missing or damaged. The volume is then mounted again, which rewrites the
+    /// record.
     private func record(in directory: String) -> DriverRecord? {
         do { return try DriverRecord.read(directory) } catch {
             logger.warning("a note about a volume is not read", metadata: ["error": "\(error)"])
@@ -180,7 +181,7 @@ package final class DriverVolumes: Sendable {
             secrets: secrets, group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
     }
 
-    /// Where a volume is staged; nil for drivers that do not stage.
+    /// The staging path of a volume; nil if it is not staged.
     func staging(of volume: DriverVolume, _ driver: DriverClient) -> String? {
         guard driver.abilities.contains(.staging), !volume.isEphemeral else { return nil }
         return folders.staged(volume.driver, volume.handle) + "/globalmount"
@@ -196,7 +197,7 @@ package final class DriverVolumes: Sendable {
 
     // MARK: attachment
 
-    /// Waits until the volume is attached; returns what the driver's controller says about it.
+    /// Waits until the volume is attached, and returns the metadata from the driver's controller.
     func attachment(of volume: DriverVolume) async throws -> [String: String] {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
         let end = Clock.steady() &+ Self.attachWithin
@@ -267,7 +268,7 @@ extension DriverVolumes {
         if before != inUse { await tellInUse() }
     }
 
-    /// Unstages the volumes that no pod has: what a killed kubelet, or a driver that did not answer, left behind.
+    /// Unstages the volumes that no pod uses. A killed kubelet or an unresponsive driver leaves them behind.
     package func releaseUnused() async {
         let all = folders.staged(on: nodeName) { error in
             logger.warning("a staged volume is not known", metadata: ["error": "\(error)"])

@@ -15,7 +15,7 @@ package struct KeyedObject: Sendable, Equatable {
 package final class ObjectCache: Sendable {
     package static let freshFor: Nanoseconds = .seconds(10)
     package static let entriesMax = 4096
-    /// The most objects with a watch; further ones are read again periodically.
+    /// The maximum number of watched objects; further ones are read again periodically.
     static let followedMax = 1024
 
     private typealias Follower = Informer<KeyedObject>
@@ -31,7 +31,8 @@ package final class ObjectCache: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// Called with the name of a followed object whose content is another one than was last handed out.
+    /// Sets the handler that is called with the name of a watched object whose content differs from the last one handed
+    /// out.
     package func onChange(_ handler: @escaping @Sendable (ObjectName) -> Void) {
         self.handler.withLock { $0 = handler }
     }

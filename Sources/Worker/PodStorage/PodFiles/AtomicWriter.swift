@@ -9,7 +9,7 @@ import System
 package struct ProjectedFile: Sendable, Equatable {
     package var bytes: [UInt8]
     package var mode: UInt32
-    /// nil leaves the file to root.
+    /// The file's owner; nil for root.
     package var user: UInt32?
     package init(bytes: [UInt8], mode: UInt32, user: UInt32? = nil) {
         self.bytes = bytes

@@ -48,7 +48,7 @@ package struct PodRecords: Sendable {
         return found
     }
 
-    /// nil also for a damaged record: it must not hide those of other pods.
+    /// A pod's record; nil if it is missing or damaged, so that a damaged one does not hide those of other pods.
     private func tree(_ uid: String) -> JSON? {
         do { return try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax)) } catch { return nil }
     }

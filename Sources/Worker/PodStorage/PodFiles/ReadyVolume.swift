@@ -6,11 +6,11 @@ package struct ReadyVolume: Sendable, Equatable {
     package var path: String
     /// Read-only whatever its mounts say, because its files come from the API.
     package var isReadOnly = false
-    /// Its files belong to this pod alone, so that they may carry the pod's SELinux label.
+    /// Whether the volume's files belong to this pod alone, so that they may carry the pod's SELinux label.
     package var isOwn = true
     /// An image that the runtime mounts instead of a path.
     package var image = ""
-    /// Its content never changes: a missing subPath cannot appear later.
+    /// Whether the volume's content never changes, so that a missing subPath cannot appear later.
     package var isFixed = false
     /// A raw device, for `volumeDevices` of containers.
     package var isDevice = false

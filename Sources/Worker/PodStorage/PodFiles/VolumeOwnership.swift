@@ -8,7 +8,8 @@ enum VolumeOwnership {
     /// A large volume takes long; its pod waits.
     private static let secondsMax: Int64 = 24 * 3600
 
-    /// `unlessRootHasIt`: a volume whose root has the right group and mode is left as it is.
+    /// Sets the group of a volume's files. With `unlessRootHasIt`, a volume whose root directory has the right group
+    /// and mode is skipped.
     static func give(_ path: String, to group: gid_t, unlessRootHasIt: Bool) async throws {
         try await PatientThread.run("chown", path, seconds: secondsMax) {
             let volume = try TenantDirectory(path)

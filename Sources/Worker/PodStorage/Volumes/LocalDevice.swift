@@ -24,7 +24,7 @@ struct LocalDevice: Sendable {
     private let options: [String]
     private let programs: ProgramRunner
 
-    /// `spec`: of the PersistentVolume.
+    /// `spec` is that of the PersistentVolume.
     init(_ device: String, spec: JSON, programs: ProgramRunner) {
         self.device = device
         self.programs = programs

@@ -66,7 +66,7 @@ package final class LocalVolumeKeeper: Sendable {
         own.stop()
     }
 
-    /// False when something is left to do.
+    /// Removes the volumes that the Node lists for removal. Returns false if any remain.
     private func removeAll() async -> Bool {
         do {
             let node = try await client.get(.nodes, namespace: nil, name: configuration.nodeName)

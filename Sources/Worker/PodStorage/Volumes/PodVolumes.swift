@@ -109,7 +109,7 @@ package struct PodVolumes: Sendable {
         (volume.object?.keys ?? []).filter { $0 != "name" }.joined(separator: ", ")
     }
 
-    /// Brings projected volumes up to date; what cannot be read now stays as it is. Returns what failed.
+    /// Updates the projected volumes and returns the errors. A volume whose sources cannot be read now stays unchanged.
     package func refresh(_ pod: JSON, _ facts: PodFacts) async -> [VolumeError] {
         var problems: [VolumeError] = []
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }

@@ -16,7 +16,7 @@ struct FirewallAgent {
     var opensFirewall: Bool
     var logger: Logger
 
-    /// The last look at the firewall of one address family.
+    /// The result of the last check of one address family's firewall.
     private struct Memory {
         var fingerprint: Int?
         var looks = 0

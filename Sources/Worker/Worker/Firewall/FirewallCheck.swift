@@ -59,7 +59,7 @@ package struct FirewallCheck: Sendable {
         return hasher.finalize()
     }
 
-    /// Nil when packets of pods pass.
+    /// Probes the firewall; nil if it lets the pods' packets pass.
     package func look() throws -> Trouble? {
         let state = try RuleState(range.family)
         guard state.hasFirewall else { return nil }

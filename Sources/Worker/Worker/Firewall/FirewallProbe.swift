@@ -9,7 +9,7 @@ import Proxy
 package enum PodWay: Hashable, Sendable, CaseIterable {
     /// Traffic to the node itself, which serves DNS and the API.
     case toNode
-    /// Beyond the node.
+    /// Traffic from pods to destinations beyond the node.
     case fromPods
     /// Traffic from other machines to a port that the node forwards to a pod.
     case toPods
@@ -33,7 +33,7 @@ struct FirewallProbe {
     /// The last address of the pods' range, which no pod has, and two for documentation (RFC 5737, RFC 3849).
     private let (pod, world, local): (IPAddress, IPAddress, IPAddress)
 
-    /// `services`: what pods ask the node for.
+    /// `services` are those that the node itself offers to pods.
     init(_ range: CIDR, services: [LocalService]) {
         family = range.family
         self.services = services.filter { $0.address.family == range.family }
@@ -44,7 +44,8 @@ struct FirewallProbe {
         local = IPAddress(family, number: documentation.number + 2) ?? documentation
     }
 
-    /// The ways that are closed. Throws when the kernel does not tell: that is no open way.
+    /// The kinds of traffic that the firewall drops. Throws if the kernel gives no trace, which must not count as
+    /// passing.
     func run(_ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in

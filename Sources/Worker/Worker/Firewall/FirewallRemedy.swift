@@ -8,7 +8,7 @@ package struct FirewallRemedy: Hashable, Sendable {
     /// The program that has written a chain, or can change it.
     package enum Keeper: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
 
-    /// Marks the rules as ours in what the firewall lists.
+    /// Marks Tern's rules in the firewall's listing.
     private static let mark = "tern-pods"
 
     /// All chains of the machine, in any program's tables.
@@ -67,8 +67,8 @@ package struct FirewallRemedy: Hashable, Sendable {
         }
     }
 
-    /// Whether a command of ufw would replace a rule of the machine's owner: ufw has one rule for the same packets.
-    /// `added`: what `ufw show added` prints.
+    /// Whether a ufw command would replace a rule of the machine's owner, since ufw keeps one rule for the same
+    /// packets. `added` is the output of `ufw show added`.
     package static func replaces(_ command: [String], added: String) -> Bool {
         func packets(_ words: [String]) -> [String] {
             Array(words.prefix { $0 != "comment" }).filter { !["allow", "deny", "reject", "limit"].contains($0) }

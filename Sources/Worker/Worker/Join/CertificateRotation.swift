@@ -11,11 +11,11 @@ import Network
 /// How far the renewal of one certificate is.
 package struct Renewal: Sendable {
     package typealias Time = ContinuousClock.Instant
-    /// Between looks at a certificate that is not due.
+    /// The interval between checks of a certificate that is not due for renewal.
     static let lookEvery: Duration = .seconds(30)
-    /// Between looks at an undecided request, and after the first failure.
+    /// The interval between checks of an undecided request, and the pause after the first failure.
     static let pauseMin: Duration = .seconds(60)
-    /// The longest pauses after failures without an answer and after refusals.
+    /// The longest pauses after a failure without an answer, and after a rejection.
     private static let pausesMax: (silence: Duration, refusal: Duration) = (.seconds(600), .seconds(3600))
     private static let tellEvery: Duration = .seconds(3600)
 
@@ -93,7 +93,7 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// Does for one certificate what is due. `chance` (0..<1) spreads the nodes.
+    /// Takes the next due step in renewing one certificate. `chance` (0..<1) spreads the nodes.
     package func advance(
         _ renewal: inout Renewal, chance: Double, now: Renewal.Time, patience: Duration
     ) async {
@@ -164,7 +164,7 @@ package struct CertificateRotation: Sendable {
 
     // MARK: what is due
 
-    /// While the cluster's CA is replaced, the one that signs comes first.
+    /// Whether the CA that currently signs issued this certificate. During a rotation that CA comes first in the file.
     private func isOfPresentAuthority(_ certificate: ClientCertificate) throws(PKIError) -> Bool {
         guard PrivateFile.exists(files.authority) else { return true }
         return try ClientCertificate(pem: try PrivateFile.read(files.authority)).commonName

@@ -11,7 +11,7 @@ import NetHTTP
 import NetPKI
 
 package struct NodeJoin: Sendable {
-    /// Where a master hands out the CA's certificate, which is no secret.
+    /// The path at which a master serves the CA's certificate, which is public.
     static let authorityPath = "/tern/ca"
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
@@ -48,8 +48,8 @@ package struct NodeJoin: Sendable {
             && parts.joined().utf8.allSatisfy { ($0 >= 0x30 && $0 <= 0x39) || ($0 >= 0x61 && $0 <= 0x7a) }
     }
 
-    /// The masters as operators write them: `10.0.0.1:6443`, `10.0.0.1`, `https://10.0.0.1:6443/`, with commas between
-    /// them. nil: malformed.
+    /// Parses a comma-separated list of masters such as `10.0.0.1:6443`, `10.0.0.1` or `https://10.0.0.1:6443/`; nil if
+    /// it is malformed.
     package static func servers(_ text: String) -> [Backend]? {
         let found = text.split(separator: ",").map { part -> Backend? in
             var place = String(part)
@@ -79,7 +79,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// The error for an operator whose clock keeps certificates from being valid; nil: another cause.
+    /// The error to show if this machine's clock makes the masters' certificates invalid; nil if `error` has another
+    /// cause.
     package func clockTrouble(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {

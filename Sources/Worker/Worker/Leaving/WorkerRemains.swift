@@ -32,7 +32,8 @@ package struct WorkerRemains {
         }?.pid
     }
 
-    /// `graceSeconds`: how long containers have between SIGTERM and SIGKILL. Returns what could not be removed.
+    /// Stops the containers and removes their remains. They get `graceSeconds` between SIGTERM and SIGKILL. Returns
+    /// descriptions of anything that could not be removed.
     package func end(graceSeconds: Int) -> [String] {
         var left = endProcesses(graceSeconds)
         func attempt(_ step: () throws -> Void) {
@@ -93,7 +94,7 @@ package struct WorkerRemains {
         try NetworkFile(logger: Logger(label: "tern.worker")).remove()
     }
 
-    /// The lines `table FAMILY NAME` of ours, in what nftables prints.
+    /// The lines `table FAMILY NAME` of Tern's tables in a listing of nftables.
     package static func ownTables(_ listing: String) -> [String] {
         listing.split(separator: "\n").map(String.init).filter { line in
             let words = line.split(separator: " ")

@@ -26,7 +26,7 @@ package struct HostAbilities: Sendable, Equatable {
         return (mask ?? 0) >> resourceCapability & 1 == 1
     }
 
-    /// Empty when the kernel has no such file.
+    /// The content of a kernel file; empty if it cannot be read.
     private static func text(_ path: String) -> String {
         do throws(FileError) { return try Files.text(path) } catch { return "" }
     }

@@ -12,7 +12,7 @@ package struct KeptProcess: Sendable {
     private let process: OwnedProcess
     private let logger: Logger
 
-    /// `name` is what messages call it. `command` begins with the program's path.
+    /// `name` is used in messages. `command` begins with the program's path.
     package init(_ name: String, _ command: [String], pidFile: String, logger: Logger) {
         self.name = name
         self.command = command

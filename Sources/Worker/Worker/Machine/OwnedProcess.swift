@@ -10,7 +10,7 @@ package struct OwnedProcess: Sendable {
         try Files.write("\(pid)\n\(Self.startTime(of: pid) ?? "")\n", to: pidFile)
     }
 
-    /// Nil when it does not run.
+    /// The process ID; nil if the process is not running.
     package var pid: pid_t? {
         let lines = Self.text(pidFile).split(separator: "\n").map(String.init)
         guard lines.count > 1, let pid = pid_t(lines[0]), Self.startTime(of: pid) == lines[1] else { return nil }
@@ -37,7 +37,7 @@ package struct OwnedProcess: Sendable {
         return String(fields[20])
     }
 
-    /// Empty when the file is not there.
+    /// The content of a file; empty if it cannot be read.
     private static func text(_ path: String) -> String {
         do throws(FileError) { return try Files.text(path) } catch { return "" }
     }

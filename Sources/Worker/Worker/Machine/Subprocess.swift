@@ -4,7 +4,7 @@ import CLinux
 import Glibc
 import System
 
-/// Why a program did not do what it was asked.
+/// The reason why a subprocess failed.
 package enum SubprocessError: Error, Sendable, Hashable, CustomStringConvertible {
     case notStarted(program: String, errno: Int32)
     case failed(command: String, status: Int32, output: String)
@@ -30,7 +30,7 @@ package enum Subprocess {
     /// Bytes of output that are kept; the rest is read and dropped.
     static let outputBytesMax = 4 << 20
 
-    /// Runs a program to its end and returns what it printed; throws when it exits with another status than 0.
+    /// Runs a program to its end and returns its output. Throws if its exit status is not 0.
     @discardableResult
     package static func run(
         _ arguments: [String], environment: [String: String]? = nil, timeoutSeconds: Int = 120

@@ -7,7 +7,7 @@ package struct RuntimeAdditions: Sendable {
     private static let filesMax = 100
     /// The facts that the worker must know of its containerd.
     private static let own: Set<String> = ["version", "root", "state", "imports", "grpc", "ttrpc"]
-    /// The table of the CRI settings in the notation of containerd 2, and its earlier name.
+    /// The table of the CRI settings as containerd 2 names it, and the earlier name that replaces it.
     private static let renamed = (
         ["plugins", "io.containerd.cri.v1.runtime"], ["plugins", "io.containerd.grpc.v1.cri"]
     )

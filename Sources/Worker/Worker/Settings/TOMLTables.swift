@@ -1,7 +1,7 @@
 // A minimal TOML parser for merging containerd configurations key by key. Values are kept as written. Arrays of tables
 // are not supported. No I/O.
 
-/// Where a file cannot be read, and why.
+/// A syntax error and its line.
 package struct TOMLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var line: Int
     package var problem: String

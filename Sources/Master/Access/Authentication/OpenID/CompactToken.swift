@@ -9,7 +9,7 @@ package struct CompactToken: Sendable {
     static let bytesMax = 64 << 10
 
     package let algorithm: SignatureAlgorithm?
-    /// Empty when the token names no key.
+    /// The ID of the signing key; empty if the token names none.
     let keyID: String
     let claims: JSON
     let signed: [UInt8]
@@ -59,7 +59,7 @@ package struct WebKey: Sendable {
     /// The usable keys of a set.
     package static func keys(_ set: JSON) -> [WebKey] { set[list: "keys"].prefix(keysMax).compactMap { WebKey($0) } }
 
-    /// nil for keys that do not verify signatures and for unknown types.
+    /// Parses a JSON Web Key; nil if it is not for signatures or has an unknown type.
     init?(_ tree: JSON) {
         guard ["", "sig"].contains(tree[text: "use"]) else { return nil }
         func number(_ member: String) -> [UInt8] { Base64URL.decode(tree[text: member]) ?? [] }

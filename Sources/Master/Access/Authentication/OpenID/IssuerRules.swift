@@ -18,7 +18,7 @@ package struct IssuerRules: Sendable {
     /// Identifies the issuer when the settings are read again.
     let source: JSON
 
-    /// nil if the entry has faults; they are added to `issues`.
+    /// Parses one issuer's entry. If it has errors, adds them to `issues` and returns nil.
     init?(
         _ tree: JSON, algorithms: Set<SignatureAlgorithm>, disallowed: [String], at path: FieldPath,
         _ issues: inout Issues

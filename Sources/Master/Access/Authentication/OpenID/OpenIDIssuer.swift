@@ -25,7 +25,7 @@ final class OpenIDIssuer: Sendable {
         var generation = 0
     }
 
-    /// The most requests that wait for one fetch; others are refused at once.
+    /// The maximum number of requests that wait for one fetch; others are refused at once.
     static let waitersMax = 256
     /// The shortest time between two fetches in seconds, after a success and after a failure.
     static let pauses = (success: 1.0, failure: 10.0)

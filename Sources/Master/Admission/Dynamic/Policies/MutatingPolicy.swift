@@ -86,7 +86,7 @@ struct MutatingPolicy: Sendable {
 
 /// An object that a webhook or a policy has changed.
 enum MutatedObject {
-    /// Applies a JSON Patch; nil: one of its tests failed, and nothing is changed.
+    /// Applies a JSON Patch. Returns nil if one of its tests fails.
     static func patched(_ object: JSON, _ patch: JSON) throws(EvaluationError) -> JSON? {
         var result = object
         var pending: [JSON] = []

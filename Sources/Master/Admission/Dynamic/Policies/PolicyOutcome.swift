@@ -16,7 +16,7 @@ extension PolicyBinding {
     }
 }
 
-/// The refusals of validating policies for one request.
+/// The denials by validating policies for one request.
 struct PolicyDenials {
     private var first: (message: String, reason: String)?
 

@@ -93,7 +93,8 @@ extension SchemaTable {
         return .object(kind.kind, all)
     }
 
-    /// `inside`: the definitions that contain this one. A definition that contains itself is dynamic there.
+    /// The CEL schema of a definition. `inside` holds the enclosing definitions; where one contains itself, its type is
+    /// dynamic.
     private func expressionSchema(_ type: TypeSchema, inside: Set<String>) -> CELSchema {
         if inside.contains(type.name) { return .dynamic }
         let around = inside.union([type.name])

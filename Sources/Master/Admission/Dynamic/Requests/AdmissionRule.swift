@@ -95,7 +95,8 @@ package struct MatchCriteria: Sendable {
         }
     }
 
-    /// Looks at the rules alone; nil: no match. `name` nil: any name.
+    /// Matches a request against the rules, ignoring selectors; nil if it does not match. A nil `name` matches any
+    /// name.
     package func match(_ request: RequestShape, name: String?, _ schema: SchemaTable) -> MatchedKind? {
         if let name, find(excluded, request, name: name, schema) != nil { return nil }
         if rules.isEmpty && isForAllWithoutRules { return Self.kind(of: request.resource, request, schema) }

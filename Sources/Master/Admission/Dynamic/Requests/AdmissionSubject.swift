@@ -11,11 +11,11 @@ package struct AdmissionSubject: Sendable {
     package var kind: GroupVersionKind
     /// The object's namespace; for a Namespace its own name.
     package var namespace: String
-    /// Empty when the server generates the name.
+    /// The object's name; empty if the server generates it.
     package var name: String
-    /// Null on delete.
+    /// The new object; null on delete.
     package var object: JSON
-    /// Null on create.
+    /// The stored object; null on create.
     package var old: JSON
     /// CreateOptions, UpdateOptions or DeleteOptions.
     package var options: JSON
@@ -94,7 +94,7 @@ package struct AdmissionSubject: Sendable {
         ]
     }
 
-    /// The refusal with code 403 and upstream's text.
+    /// The 403 error with upstream's message.
     func forbidden(_ why: String) -> StatusError {
         let own = object.name.isEmpty ? object["metadata", "generateName"]?.string ?? "" : object.name
         return Status.forbidden(resource, !name.isEmpty ? name : own.isEmpty ? "Unknown" : own, why)

@@ -48,8 +48,8 @@ package enum WebhookAnswer: Sendable, Hashable {
 }
 
 package final class Consultation: Sendable {
-    /// How often one write may stop for answers. Each mutating webhook takes one round, all validating ones together
-    /// take one.
+    /// The maximum number of times that one write may pause for webhooks. Each mutating webhook takes one round, all
+    /// validating ones together take one.
     static let roundsMax = 1000
 
     private struct State {
@@ -66,7 +66,7 @@ package final class Consultation: Sendable {
 
     package init() { times = RequestScope.times ?? WriteTimes() }
 
-    /// Seconds since 1970, the same in each round.
+    /// The time of the write in seconds since 1970. It is read once, and stays the same in each round.
     package func now(_ clock: () -> Double) -> Double {
         state.withLock { state in
             let now = state.now ?? clock()

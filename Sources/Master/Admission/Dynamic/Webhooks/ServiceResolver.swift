@@ -5,8 +5,8 @@ import NetHTTP
 
 /// Resolves Services for calls of masters.
 package protocol ServiceResolver: Sendable {
-    /// A random ready endpoint behind the port `port` of the Service. The server's certificate must have its name,
-    /// `NAME.NAMESPACE.svc`. Throws Kubernetes' refusals: unknown Service, unknown port, no ready endpoint.
+    /// A random ready endpoint behind the Service's `port`. The server's certificate must have the name
+    /// `NAME.NAMESPACE.svc`. Throws Kubernetes' errors for an unknown Service, an unknown port and no ready endpoint.
     func endpoint(
         namespace: String, name: String, port: Int, view: KVView
     ) throws(StatusError) -> HTTPEndpoint

@@ -47,7 +47,7 @@ struct Webhook: Sendable {
         }
     }
 
-    /// The webhook's answer to this request; nil: it is missing and was recorded as a question.
+    /// The webhook's response to this request. If there is none yet, records the call and returns nil.
     func ask(
         _ subject: AdmissionSubject, _ match: MatchedKind, _ context: AdmissionContext, isMutating: Bool
     ) throws(StatusError) -> Result<WebhookVerdict, WebhookFailure>? {

@@ -12,7 +12,7 @@ package struct WebhookURL {
     let authority: String
     private let text: String
 
-    /// `timeoutSeconds`: what the query tells the webhook; nil: nothing.
+    /// The URL of a webhook. `timeoutSeconds`, if given, is passed to it in the query.
     package init(_ place: WebhookPlace, timeoutSeconds: Int64? = nil) throws(WebhookFailure) {
         self.place = place
         let query = timeoutSeconds.map { "?timeout=\($0)s" } ?? ""

@@ -14,7 +14,7 @@ package struct WebhookVerdict: Sendable, Hashable {
     package var patch: JSON?
     package var warnings: [String] = []
     package var annotations: [String: String] = [:]
-    /// The Status that explains a refusal.
+    /// The Status that explains a denial.
     package var status: JSON?
 
     package static func read(
