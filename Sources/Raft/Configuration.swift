@@ -16,7 +16,8 @@ package struct Configuration: Hashable, Sendable {
     package internal(set) var former: [PeerID] = []
 
     package static let peersMax = 64
-    /// Longer lists lose their oldest IDs: no message of those members can still be in progress.
+    /// The maximum number of former IDs. The oldest are dropped, since no message of those members can still be in
+    /// transit.
     package static let formerMax = 255
 
     /// The minimum number of data voters in a cluster with a witness. With only one, a witness would just make

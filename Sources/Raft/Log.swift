@@ -6,9 +6,9 @@ struct Log: Sendable {
     /// The last compacted entry.
     private(set) var base: EntryID
     private var entries: [Entry]
-    /// Everything up to here survives a crash.
+    /// The index up to which the log survives a crash.
     private(set) var durable: LogIndex
-    /// Everything up to here was put into some `Save`.
+    /// The index up to which entries were put into a `Save`.
     private(set) var handed: LogIndex
     /// The cost of all entries.
     private(set) var bytes: Int

@@ -12,14 +12,14 @@ struct Progress: Sendable {
         case snapshot(pending: LogIndex)
     }
     let id: PeerID
-    /// Acknowledged as durable up to here.
+    /// The index up to which the peer has acknowledged entries as durable.
     var match = LogIndex.zero
     /// The first index that is sent next.
     var next: LogIndex
     var state = State.probe(isSent: false)
     /// Whether the peer is a witness, which stores no commands. Stays set while the peer is being removed.
     var isWitness = false
-    /// Heard from since the last quorum check.
+    /// Whether the peer was heard from since the last quorum check.
     var isActive: Bool
     /// The latest ReadIndex round that it answered.
     var round: UInt64 = 0
@@ -31,11 +31,11 @@ struct Progress: Sendable {
     var isAmnesiac = false
     /// The tick at which the leader last asked whether entries in flight had arrived.
     var askedTick: UInt64?
-    /// Ticks since it was last heard from; counted only beside a witness.
+    /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
     /// `LeaderState.elapsed` when it was last heard from.
     var heardAt = 0
-    /// Ticks in which it acknowledged nothing new, though there was something.
+    /// The ticks in which the peer acknowledged nothing new although entries were outstanding.
     var waitingTicks = 0
 
     init(id: PeerID, next: LogIndex, isActive: Bool) {
@@ -78,8 +78,8 @@ extension Progress {
         }
     }
 
-    /// `index` did not match; the logs can agree up to `hint`. A late answer changes nothing. After an answer without
-    /// news the next probe waits for the next heartbeat.
+    /// Handles a rejected append: `index` did not match, and the logs can agree up to `hint`. A late answer changes
+    /// nothing. After an answer with nothing new, the next probe waits for the next heartbeat.
     mutating func reject(_ index: LogIndex, hint: LogIndex, isAmnesiac: Bool, committed: LogIndex) {
         if isAmnesiac && hint < match { match = .zero }
         switch state {

@@ -90,8 +90,8 @@ extension RaftCore {
         return ticks &- asked + 1 >= UInt64(settings.heartbeatTicks)
     }
 
-    /// Entries are in progress for a heartbeat's time without an answer: an empty append finds out whether they were
-    /// lost.
+    /// Sends an empty append to find out whether entries were lost, after they went unanswered for a heartbeat
+    /// interval.
     private mutating func askAgain(at position: Int) {
         let progress = leading.progress[position]
         guard let term = log.term(at: progress.next.previous) else {

@@ -27,7 +27,7 @@ package enum ReadRound {
 
 /// Counts of lease events, for `status` and the simulator.
 package struct LeaseFigures: Hashable, Sendable {
-    /// Answered without a round.
+    /// The reads that were answered without a round of heartbeats.
     package var reads: UInt64 = 0
     /// Leases that still held when the leader asked a peer to campaign.
     package var endedByTransfer: UInt64 = 0
@@ -48,7 +48,8 @@ extension RaftSettings {
 
     var marginUnits: Int64 { Int64(leaseMarginTicks) * Int64(tickUnits) }
 
-    /// Heartbeats must renew a lease before it ends, and the connection-loss hint would break promises.
+    /// Whether the lease settings are consistent: heartbeats must renew a lease before it ends, and the connection-loss
+    /// hint, which would break promises, must be off.
     var hasSaneLease: Bool {
         guard leaseReads else { return true }
         return !usesConnectionLossHint && (1...1000).contains(tickUnits)

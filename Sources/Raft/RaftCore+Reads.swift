@@ -117,7 +117,7 @@ extension RaftCore {
         if forwarded.silentTicks >= settings.readRetryTicks { forwarded.asksAgain = true }
     }
 
-    /// Leadership changed: waiting reads end without an index, and the shell may ask again.
+    /// Ends the waiting reads without an index after a change of leadership. The shell may ask again.
     mutating func failReads() {
         for read in forwarded.waiting { readResults.append(ReadResult(id: read)) }
         for batch in forwarded.sent {

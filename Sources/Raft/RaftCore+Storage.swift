@@ -30,7 +30,7 @@ extension RaftCore {
         snapshot = SnapshotMetadata(index: index, term: term, configuration: configuration)
     }
 
-    /// Drops the log up to `index`, or as far as a durable snapshot allows. Answers the new `compactIndex`.
+    /// Drops the log up to `index`, or as far as a durable snapshot allows. Returns the new `compactIndex`.
     @discardableResult
     package mutating func compact(to index: LogIndex) -> LogIndex {
         guard installing == nil else { return log.base.index }

@@ -34,7 +34,7 @@ package struct RaftCore: Sendable {
     var patience = 0
     /// The number of campaigns since there was last a leader.
     var fruitless = 0
-    /// Campaign when it reaches zero: the leader is believed dead.
+    /// A countdown that runs while the leader is believed dead. At zero this peer campaigns.
     var hintDelay: Int?
     var hintAttempts = 0
     var voteMark: LogIndex?
@@ -121,7 +121,7 @@ extension RaftCore {
     package var lastIndex: LogIndex { log.last.index }
     /// The size of the log in memory, as the sum of `Entry.cost`.
     package var logBytes: Int { log.bytes }
-    /// Everything up to here is gone from the log.
+    /// The index up to which the log has been dropped.
     package var compactIndex: LogIndex { log.base.index }
     package var durableIndex: LogIndex { log.durable }
 
@@ -141,7 +141,7 @@ extension RaftCore {
     /// Whether this peer may not vote or campaign, because its log is damaged, lacks entries that it acknowledged, or
     /// may have been lost entirely.
     package var isAmnesiac: Bool { voteMark != nil || isNewborn }
-    /// Something decided is not durable yet.
+    /// Whether any decided change is not durable yet.
     package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installing != nil || !saves.isEmpty }
 
     package var leadership: Leadership {

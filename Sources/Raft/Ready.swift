@@ -31,7 +31,7 @@ package struct Ready: Hashable, Sendable {
 package struct Save: Hashable, Sendable {
     package var id: SaveID
     package var hardState: HardState
-    /// Replace the log from the first one's index on. May be empty.
+    /// The entries that replace the log from the first one's index on. May be empty.
     package var entries: [Entry]
     /// Replaces the state, and the log up to this entry; later entries stay if the log holds this one.
     package var snapshot: SnapshotMetadata?

@@ -32,7 +32,7 @@ struct LeaderState: Sendable {
     var leaving: [Leaving] = []
     var heartbeatElapsed = 0
     var quorumElapsed = 0
-    /// Ticks since it leads, with those in which it was stopped.
+    /// The ticks since this peer became leader, including those in which it was stopped.
     var elapsed = 0
     /// The read round whose confirmation will prove that this peer still leads; nil if that is not in doubt.
     var proof: UInt64?
@@ -74,13 +74,14 @@ struct LeaderReads: Sendable {
         var index: LogIndex
         var round: UInt64
     }
-    /// Taken before the leader committed in its term: the commit index was not known yet.
+    /// The reads that arrived before the leader committed an entry in its term, when the commit index was not known
+    /// yet.
     var early: [Origin] = []
     var pending: [Pending] = []
     /// The last round that was begun.
     var round: UInt64 = 0
     var confirmed: UInt64 = 0
-    /// Reads wait for a round that has not begun.
+    /// Whether reads are waiting for a round that has not begun.
     var wantsRound = false
     /// How many of `pending` were taken before the last clock report.
     var told = 0
@@ -102,7 +103,8 @@ struct ForwardedReads: Sendable {
     /// Ticks since the last request.
     var silentTicks = 0
     var asksAgain = false
-    /// Drawn at random at startup, so that answers to requests from before a restart match nothing.
+    /// The context of the next request. It starts at random, so that answers to requests from before a restart match
+    /// nothing.
     var nextContext: UInt64
     var count: Int { sent.reduce(waiting.count) { $0 + $1.ids.count } }
 }

@@ -12,7 +12,8 @@ package struct RaftSettings: Hashable, Sendable {
     package var patienceTicksMax = 50
     /// A leader whose save takes longer hands over; and stops leading `electionTicksMin` later, handed over or not.
     package var saveStallTicks = 50
-    /// Forwarded reads without an answer are asked again, under a fresh context; a late answer is good too.
+    /// The ticks after which an unanswered forwarded read is sent again, with a new context. A late answer is still
+    /// accepted.
     package var readRetryTicks = 10
     /// The size limit of one append message.
     package var appendBytesMax = 1 << 20
@@ -24,15 +25,15 @@ package struct RaftSettings: Hashable, Sendable {
     /// is accepted.
     package var uncommittedBytesMax = 64 << 20
     package var entryBytesMax = 32 << 20
-    /// Handed out to apply in one `Ready`.
+    /// The size limit of the entries that one `Ready` hands out to apply.
     package var applyBytesMax = 8 << 20
-    /// Reads waiting on this peer.
+    /// The limit on the reads that wait on this peer.
     package var readsMax = 65_536
-    /// ReadIndex rounds not yet confirmed; later reads gather in the next one.
+    /// The limit on unconfirmed ReadIndex rounds; later reads gather in the next one.
     package var readRoundsMax = 8
     /// How far a learner may lag behind the commit index and still be promoted.
     package var promotionLagMax: UInt64 = 1000
-    /// Hand out committed entries before this peer's own save of them is done (they are durable on a quorum).
+    /// Whether committed entries are handed out before this peer has saved them. They are already durable on a quorum.
     package var appliesBeforeSave = false
     /// This peer keeps no commands, votes and never leads. Fixed for the life of its id: the members' configuration
     /// must agree (`Configuration.witness`).

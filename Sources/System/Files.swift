@@ -209,7 +209,7 @@ package enum Files {
 
     // MARK: mounts
 
-    /// `mode` and `group` are those of the new root, from its first moment on.
+    /// Mounts a tmpfs whose root has `mode` and `group` from the start.
     package static func mountTmpfs(
         at path: String, sizeBytes: Int64?, mode: mode_t? = nil, group: gid_t? = nil
     ) throws(FileError) {

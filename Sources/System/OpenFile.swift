@@ -5,7 +5,8 @@ import Glibc
 
 /// A file that is open until its last user is gone.
 package final class OpenFile: Sendable {
-    /// O_PATH, which the C overlay leaves out: names a file without reading it: no pipe waits and no device acts.
+    /// `O_PATH`, which Swift's C overlay lacks. It refers to a file without opening its content, so no pipe blocks and
+    /// no device reacts.
     package static let pathOnly: Int32 = 0x20_0000
 
     package let descriptor: Int32

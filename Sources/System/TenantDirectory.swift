@@ -13,7 +13,7 @@ package final class TenantDirectory: Sendable {
     }
 
     private static let linksMax = 40
-    /// Parts that one path may have, with those of its links.
+    /// The limit on the components of one path, including those of its links.
     private static let partsMax = 10_000
 
     let file: OpenFile

@@ -53,8 +53,8 @@ struct Tern: AsyncParsableCommand {
         throw ValidationError("there is no command 'tern \(word)'.\(hint)")
     }
 
-    /// `tern kv` is started as etcd is: with flags as Go writes them, and with variables. `tern worker` takes the file
-    /// of a kubelet.
+    /// Translates the arguments of two commands: `tern kv` accepts etcd's Go-style flags and variables, and `tern
+    /// worker` a kubelet's configuration file.
     private static func translated(_ arguments: [String]) throws -> [String] {
         if arguments.first == WorkerCommand.configuration.commandName {
             let settings = try KubeletSettings(Array(arguments.dropFirst()))

@@ -32,7 +32,7 @@ package struct CELComposition: Sendable {
         declare()
     }
 
-    /// Another environment, in which expressions may read the same variables.
+    /// Returns `other` with these variables declared, so that its expressions may read them too.
     package func variables(in other: CELEnvironment) -> CELEnvironment {
         other.declaring("variables", .object("kubernetes.variables", properties))
     }

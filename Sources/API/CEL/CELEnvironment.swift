@@ -4,7 +4,7 @@ import API
 
 package struct CELEnvironment: Sendable {
     private var variables: [String: CELSchema] = [:]
-    /// Types with fields by name.
+    /// The object types by name.
     private var objects: [String: CELSchema] = [:]
     private(set) var functions: FunctionTable
     private var syntax = Parser.Options()
@@ -51,8 +51,8 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// Language features that Kubernetes does not enable everywhere: `cel.bind`, names in backquotes, lists of mixed
-    /// types. Device selectors have the first one.
+    /// This environment with language features that Kubernetes does not enable everywhere: `cel.bind`, names in
+    /// backquotes, lists of mixed types. Device selectors have `cel.bind`.
     package func extended(
         bindings: Bool = true, escapedNames: Bool = false, mixedLiterals: Bool = false
     ) -> CELEnvironment {

@@ -125,7 +125,7 @@ package struct ByteReader: Sendable {
         return Array(bytes[position..<(position + length)])
     }
 
-    /// Everything that is left.
+    /// Reads all remaining bytes.
     package mutating func rest() -> [UInt8] {
         defer { position = end }
         return Array(bytes[position..<end])

@@ -12,7 +12,7 @@ package enum CompactionPolicy: Hashable, Sendable {
 
     static let hourMilliseconds: Int64 = 3_600_000
     static let revisionsPeriodMilliseconds: Int64 = 300_000
-    /// Points in time that are remembered for `age`.
+    /// The number of points in time that are remembered for `age`.
     static let samplesMax: Int64 = 64
 
     /// Time between two compactions: for a short age the age itself, for a long one an hour, or more.

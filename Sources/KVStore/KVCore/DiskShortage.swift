@@ -30,10 +30,10 @@ struct DiskShortage: Sendable {
         peer == own ? isLow : others[peer].map { now < $0 } ?? false
     }
 
-    /// Nearly always false; checked with every proposal.
+    /// Whether any member is low on space. It is cheap, because every proposal checks it.
     var isAnyLow: Bool { isLow || !others.isEmpty }
 
-    /// Leadership changed.
+    /// Forgets the reports after a change of leadership.
     mutating func forget(at now: Int64) {
         others = [:]
         nextHandOver = now + Self.hearMilliseconds

@@ -211,7 +211,8 @@ extension OrderedTree {
         return (nil, node.records.count > widthMax ? splitLeaf(node, appending: i == node.count - 1) : nil)
     }
 
-    /// Keys that arrive in order leave full leaves behind.
+    /// Splits a full leaf. When appending, the left one stays full, so that keys that arrive in order leave full
+    /// leaves.
     private static func splitLeaf(_ node: TreeNode, appending: Bool) -> Split {
         let middle = appending ? widthMax : node.records.count / 2
         let right = TreeNode(records: Array(node.records[middle...]))

@@ -9,7 +9,7 @@ package struct PastView: Sendable {
     private let range: KeyRange
     /// The records at `revision` of keys that changed later.
     private var before: [Key: KeyValue?] = [:]
-    /// Everything up to here was seen.
+    /// The revision up to which changes have been added.
     package private(set) var seen: Revision
 
     /// Throws for a future or compacted revision.

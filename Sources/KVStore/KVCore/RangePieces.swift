@@ -6,7 +6,8 @@ package struct RangePieces: Sendable {
     package struct Piece: Hashable, Sendable {
         package var items: [KeyValue] = []
         package var isLast = false
-        /// These two describe the whole range; only the last piece has them.
+        /// Whether the limit left records out. Like the count, it describes the whole range, and only the last piece
+        /// has it.
         package var more = false
         package var count: Int64 = 0
     }
@@ -17,9 +18,9 @@ package struct RangePieces: Sendable {
     private let request: RangeRequest
     private let bytesMax: Int
     private var next: Key
-    /// Records that the limit still allows.
+    /// The number of records that the limit still allows.
     private var left: Int64
-    /// Records that may have to be looked at.
+    /// The number of records that may still have to be visited.
     private var visitsLeft: Int
     /// All records in an order other than the keys', and how many of them were returned.
     private var sorted: RangeResult?

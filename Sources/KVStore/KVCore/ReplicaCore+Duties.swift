@@ -17,7 +17,7 @@ struct LeaderDuties: Sendable {
     var nextDirectory: Int64
     var revisions = RevisionSamples()
     var toldProgress: Int64 = 0
-    /// Some member's state was not compared since it was read from disk.
+    /// Whether some member's state has not been compared since it was read from disk.
     var isComparisonWanted = false
 
     init(now: Int64) {

@@ -38,7 +38,7 @@ struct ProposalTable: Sendable {
     /// The session table is full: no session is opened before this.
     var openNotBefore: Int64 = 0
     var keepAlives: [(ticket: Ticket, lease: LeaseID)] = []
-    /// No proposal is due before this.
+    /// A lower bound of the time at which the next proposal expires.
     var nextExpiry = Int64.min
 
     init(seed: UInt64) { client = ClientID(rawValue: mix64(seed)) }
@@ -148,7 +148,7 @@ extension ReplicaCore {
         EntryFormat.encode(ClientProposal(id: id, command: command))
     }
 
-    /// Ending idle sessions needs no session: it is appended first, and makes room to open one.
+    /// Appends the proposals that end idle sessions. They need no session themselves, and make room to open one.
     private mutating func makeRoomForSession() {
         let serials = proposals.queue.filter {
             if case .expireSessions? = proposals.pending[$0]?.command { true } else { false }

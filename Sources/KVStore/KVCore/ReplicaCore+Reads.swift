@@ -10,12 +10,12 @@ struct ReadTable: Sendable {
     /// Reads whose ReadIndex request has not been sent yet.
     var gathered: [Waiting] = []
     var asked: [ReadID: [Waiting]] = [:]
-    /// Confirmed at an index that is not applied yet.
+    /// The reads that were confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
     var lastID: UInt64 = 0
     /// The number of reads in all three stages.
     var count = 0
-    /// No waiting read is older than this.
+    /// A lower bound of the start times of all waiting reads.
     private var oldest = Int64.max
 
     mutating func add(_ waiting: Waiting) {
@@ -91,7 +91,7 @@ extension ReplicaCore {
         for one in waiting { output.reads.append((one.ticket, nil)) }
     }
 
-    /// Reads that wait for too long are given up.
+    /// Fails the reads that have waited too long.
     mutating func expireReads() {
         let bound = now - (raft.leader == nil ? limits.holdMilliseconds : limits.answerMilliseconds)
         for one in reads.takeLate(bound) { output.reads.append((one.ticket, .noLeader)) }

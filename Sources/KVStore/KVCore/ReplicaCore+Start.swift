@@ -4,7 +4,7 @@
 import Raft
 
 extension ReplicaCore {
-    /// There is no state that could be served, sent or built upon.
+    /// Whether this replica has no state that it could serve, send or build upon.
     var lacksState: Bool { awaitsState || isQuarantined }
 
     /// The state was read from disk, as of its own applied index; `configuration`: the members at that index.

@@ -99,8 +99,8 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var logBytesFullMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
-    /// Work of one output: applied entries, visited keys, changes and notices together. The next output continues with
-    /// the rest.
+    /// The limit on the work of one output: applied entries, visited keys, changes and notices together. The next
+    /// output continues with the rest.
     package var applyWorkMax = 10_000
     /// Replicas compare their states after every so many entries; must be the same on all of them.
     package var hashEntries: UInt64 = 256
@@ -158,7 +158,7 @@ package struct ReplicaCore: Sendable {
     var staged: StateMachine?
     var installing: SaveID?
     var committed = CommittedEntries()
-    /// Entries, visited keys, changes and notices of this output.
+    /// The work done for the current output, counted as for `applyWorkMax`.
     var appliedWork = 0
     var lastTransfer: UInt64
     var agreement = StateAgreement()
@@ -181,8 +181,8 @@ package struct ReplicaCore: Sendable {
     package internal(set) var awaitsState: Bool
 
     /// `seed` must differ from boot to boot. `state` is the one on disk at `restored.snapshot`; if it is damaged,
-    /// nothing is served before another one has been fetched. `awaitsState`: `state` has only the members, and
-    /// `stateRead` brings the rest. `understands`: the newest version of entries.
+    /// nothing is served before another one has been fetched. With `awaitsState`, `state` has only the members, and
+    /// `stateRead` brings the rest. `understands` is the newest supported version of entries.
     package init(
         id: PeerID, settings: RaftSettings, limits: ReplicaLimits, restored: Restored, state: StateMachine,
         initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, awaitsState: Bool = false,
@@ -220,7 +220,7 @@ package struct ReplicaCore: Sendable {
         if raft.configuration.allVoters == [id] { startAlone() }
     }
 
-    /// No other member can lead: this one does not wait for the election timeout.
+    /// Campaigns without waiting for the election timeout. For a member that is the only one that can lead.
     private mutating func startAlone() {
         for _ in 0...raft.settings.electionTicksMax where raft.leadership.role == .follower { raft.tick() }
     }
@@ -260,9 +260,9 @@ package struct ReplicaCore: Sendable {
 
     package var view: KVView { state.view }
     package var watchCount: Int { hub.count }
-    /// Committed entries that are not applied yet.
+    /// The number of committed entries that are not applied yet.
     package var lag: UInt64 { raft.commitIndex.distance(after: state.appliedIndex) }
-    /// Notices to watchers in the next output.
+    /// The number of notices to watchers in the next output.
     package var noticesGathered: Int { output.notices.count }
     /// The members of the last applied configuration: no election can undo it.
     package var committedConfiguration: Configuration {
@@ -322,7 +322,7 @@ package struct ReplicaCore: Sendable {
         tick(atMost: ticksToRest - 1)
     }
 
-    /// Time passed. To be called after inputs and before `takeOutput`: appended entries get this time.
+    /// Advances the clock. Call it after the inputs and before `takeOutput`, because appended entries get this time.
     package mutating func advance(to time: Int64) {
         // A lease that holds at this moment may serve the reads that came before it.
         if raft.settings.leaseReads { dispatchReads() }

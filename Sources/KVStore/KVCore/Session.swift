@@ -61,7 +61,7 @@ package struct Session: Hashable, Sendable {
     package var client: ClientID
     /// Log time of the last command.
     package var lastUsed: Int64
-    /// Serials below are settled and forgotten.
+    /// The serial below which all proposals are settled and forgotten.
     package var floor: UInt64
     package private(set) var outcomes: [UInt64: Outcome]
     /// The sum of the hashes of all outcomes: kept as they change.

@@ -30,7 +30,7 @@ package struct StateCounters: Hashable, Sendable {
     package var clusterVersion = EntryFormat.oldest
     package init() {}
 
-    /// No store gets this far.
+    /// The highest valid revision, which no real store reaches.
     package static let revisionMax = Revision(1 << 62)
 
     /// Whether a real store can have these counters.
@@ -54,7 +54,7 @@ extension StateMachine {
     /// How many revisions wait to be written.
     package var unsavedRevisions: Int { unsaved.events.count }
 
-    /// Everything since the last call.
+    /// Returns the changes since the last call.
     package mutating func takeChanges() -> StateChanges {
         var changes = unsaved
         unsaved = StateChanges()

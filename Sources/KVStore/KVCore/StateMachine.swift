@@ -30,7 +30,7 @@ package struct StateMachine: Sendable {
     package internal(set) var window = EventWindow(floor: Revision(1))
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
-    /// Keys and values, with overhead.
+    /// The size of all keys and values, including overhead.
     package internal(set) var stateBytes = 0
     /// The sum of the hashes of all records, updated incrementally.
     var recordsHash: UInt64 = 0

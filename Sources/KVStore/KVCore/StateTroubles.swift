@@ -5,7 +5,7 @@ import Raft
 
 /// The known wrong states.
 package struct StateTroubles: Hashable, Sendable {
-    /// Ascending.
+    /// The members whose state is wrong, in ascending order.
     package var wrong: [PeerID]
     /// No majority agrees on a state: some are wrong, and it is unknown which.
     package var isUndecided: Bool
@@ -53,7 +53,7 @@ struct TroubleReports: Sendable {
 
     func fromLeader(at now: Int64) -> StateTroubles { now < heardUntil ? heard : StateTroubles() }
 
-    /// Leadership changed: everything is reported again.
+    /// Forgets the reports after a change of leadership, so that everything is reported again.
     mutating func forget() {
         others = [:]
         (told, toldAt) = (StateTroubles(), .min)

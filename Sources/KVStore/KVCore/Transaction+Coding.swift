@@ -63,7 +63,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Nested transactions below this depth are malformed.
+    /// The maximum nesting of transactions; a deeper one is malformed.
     static let depthMax = 16
 
     package mutating func txn(depth: Int) throws(DecodeError) -> Txn {

@@ -127,7 +127,8 @@ package struct PutRequest: Hashable, Sendable {
     package var value: [UInt8]
     package var lease: LeaseID
     package var returnPrevious: Bool
-    /// Keep the value (or lease) that the key has; refused when the key is absent.
+    /// Whether the key keeps its current value. The request is then refused if the key is absent; the same holds for
+    /// keeping the lease.
     package var keepsValue: Bool
     package var keepsLease: Bool
 

@@ -21,7 +21,7 @@ struct VersionAgreement: Sendable {
 
     mutating func hear(_ version: UInt8, from peer: PeerID, at now: Int64) { heard[peer] = (version, now) }
 
-    /// Leadership changed: all members report again.
+    /// Forgets the reports after a change of leadership, so that all members report again.
     mutating func forget() {
         heard = [:]
         toldAt = .min

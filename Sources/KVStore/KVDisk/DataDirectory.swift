@@ -71,7 +71,7 @@ package final class DataDirectory: Sendable {
         try Self.sync(path)
     }
 
-    /// If a power cut undoes this, the member only has to catch up again.
+    /// Removes the mark of a new member. If a power cut undoes this, the member only has to catch up again.
     package func forgetNewborn() throws(DiskError) {
         guard unlink(newbornPath) == 0 || errno == ENOENT else { throw .errno(newbornPath) }
     }

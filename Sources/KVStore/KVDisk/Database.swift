@@ -62,7 +62,8 @@ final class Database: @unchecked Sendable {
         sqlite3_close_v2(handle)
     }
 
-    /// Right after opening: whether the file is read-only. Once SQLite has read the header: also whether that says so.
+    /// Whether the database is read-only. Right after opening this reflects only the file; once SQLite has read the
+    /// header, also that.
     var isReadOnly: Bool { sqlite3_db_readonly(handle, "main") == 1 }
 
     func execute(_ sql: String) throws(DiskError) {

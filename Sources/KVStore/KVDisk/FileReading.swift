@@ -13,7 +13,7 @@ enum FileReading {
     /// True for the errors of lost data: from the device, or from the file system's own checksums.
     static func isLoss(_ code: Int32) -> Bool { code == EIO || code == EUCLEAN || code == EBADMSG }
 
-    /// Up to `count` bytes from the front, zeros behind the end of the file; and how many of them could not be read.
+    /// Reads up to `count` bytes from the start of a file, padded with zeros. Also returns how many were unreadable.
     static func bytes(
         of descriptor: Int32, _ path: String, count: Int, _ read: ReadCall
     ) throws(DiskError) -> (bytes: [UInt8], lost: Int) {

@@ -238,7 +238,7 @@ extension LogStore {
         /// Whether the log ends before its mark, that is, has lost entries.
         var isOwing = false
 
-        /// Nothing was ever saved in it.
+        /// Whether nothing was ever saved in the log.
         var isNew: Bool { base == .zero && entries.isEmpty && hardState == HardState() && !isOwing }
 
         func term(at index: LogIndex) -> Term? {

@@ -44,7 +44,7 @@ package struct ReplicaDisk: Sendable {
         try self.init(opened, try FoundState(state, opened.found, initial: initial, anew: anew))
     }
 
-    /// Log and state, each read before.
+    /// Combines a log and a state that were already read.
     package init(
         _ opened: (log: LogStore, found: LogStore.Found), _ state: FoundState, directory: DataDirectory? = nil
     ) throws(DiskError) {

@@ -30,7 +30,7 @@ extension StateStore {
         return hash.value
     }
 
-    /// Rows of an earlier version have no checksum.
+    /// Decodes a history row and verifies its checksum. Rows of an earlier version have none.
     func revisionEvents(_ bytes: [UInt8]) throws(DiskError) -> RevisionEvents {
         try decode(bytes) { (r: inout ByteReader) throws(DecodeError) in
             let item = try r.revisionEvents()

@@ -186,7 +186,7 @@ extension StateStore {
 }
 
 extension ByteReader {
-    /// Earlier versions wrote neither the hash nor the cluster.
+    /// Decodes the counters, the hash and the cluster ID. Earlier versions wrote neither of the last two.
     fileprivate mutating func countersHashAndCluster() throws(DecodeError) -> (StateCounters, UInt64?, UInt64?) {
         var counters = try stateCounters()
         guard !isAtEnd else { return (counters, nil, nil) }

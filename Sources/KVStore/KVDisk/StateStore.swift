@@ -115,7 +115,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// Everything written is synced when this returns. Returns the applied index.
+    /// Syncs everything that was written, and returns the applied index.
     package func checkpoint() throws(DiskError) -> LogIndex {
         try locked { guarded throws(DiskError) in
             try copyMembers(&guarded)

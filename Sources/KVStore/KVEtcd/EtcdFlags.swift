@@ -82,7 +82,7 @@ package struct EtcdFlags: Hashable, Sendable {
         }
     }
 
-    /// etcd's names of levels.
+    /// Translates one of etcd's log levels to Tern's name.
     private static func level(_ name: String) -> String {
         switch name {
         case "warn": "warning"

@@ -28,7 +28,7 @@ package struct EtcdListener: Sendable {
 package final class EtcdServer: Sendable {
     private let clients: [GRPCServer]
     private let monitors: [HTTPServer]
-    /// Connections on client ports that speak HTTP/1.1.
+    /// Serves the connections on client ports that speak HTTP/1.1.
     private let plain: HTTPServer
     private let replica: Replica
     private let advertised: [String]
@@ -102,7 +102,7 @@ package final class EtcdServer: Sendable {
         }
     }
 
-    /// Binds and serves; answers the bound ports for clients.
+    /// Binds and starts serving. Returns the bound client ports.
     @discardableResult
     package func start() async throws -> [Int] {
         var ports: [Int] = []

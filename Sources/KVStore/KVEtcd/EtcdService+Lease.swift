@@ -27,7 +27,7 @@ extension EtcdService {
         }
     }
 
-    /// Clients may not end a lease that holds read-only keys (`readOnlyPrefix`).
+    /// Revokes a lease, unless it holds read-only keys (`readOnlyPrefix`).
     func revoke(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let id = LeaseID(rawValue: try EtcdRequests.numbers(message)[1] ?? 0)
         task(call) { [self] () async throws(GRPCStatus) in

@@ -25,7 +25,7 @@ package struct EtcdConfiguration: Sendable {
     package var advertisedURLs: [String] = []
     /// The scheme of the peers' URLs.
     package var peerScheme = "https"
-    /// Measures the duration of calls, too.
+    /// Whether the metrics also measure the duration of calls.
     package var measuresCalls = false
     /// A snapshot whose client takes nothing for this time is given up.
     package var snapshotStall = TimeAmount.seconds(30)

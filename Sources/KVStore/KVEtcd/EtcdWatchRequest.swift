@@ -21,7 +21,7 @@ package enum EtcdWatchRequest {
         var id: Int64 = 0
         /// The client filters out no kind of change.
         var wantsAll: Bool { !noPut && !noDelete }
-        /// No key can be in the range.
+        /// Whether the range cannot contain any key.
         var isEmpty: Bool { range.upper.map { !(range.lower < $0) } ?? false }
     }
 

@@ -129,7 +129,7 @@ package struct StoreMetrics {
         )
     ]
 
-    /// Version, cluster and quota of this member; they never change.
+    /// Sets the metrics that never change: this member's version, cluster and quota.
     private func name(_ replica: Replica, _ version: String) {
         registry.gauge(
             "etcd_server_version", help: "The version that this member reports to clients.", labels: ["server_version"]

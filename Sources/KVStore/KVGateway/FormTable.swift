@@ -70,7 +70,7 @@ package struct FormTable: Sendable {
         text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
     }
 
-    /// `name=3:KeyValue*`
+    /// Parses a field description such as `name=3:KeyValue*`.
     private static func field(
         _ word: String, _ places: [String: Int], _ choices: [String: [String]]
     ) -> MessageForm.Field {

@@ -74,7 +74,8 @@ extension FormTable {
         }
     }
 
-    /// Larger numbers than 2⁵³ are not exact where JSON's numbers are floating-point.
+    /// Reads an integer from a JSON number or string. A floating-point number above 2⁵³ is rejected, because it is not
+    /// exact.
     private static func whole<Number: FixedWidthInteger>(_ json: JSON, as type: Number.Type) -> Number? {
         switch json {
         case .int(let value): Number(exactly: value)

@@ -17,11 +17,11 @@ package struct HistoryPasses: Sendable {
     package static let rangesMax = 8
 
     private struct Pass {
-        /// Revisions `after + 1 ...`, without a gap.
+        /// The revision before the first one. The pass has the following revisions without a gap.
         var after: Revision
         var items: [RevisionEvents]
         var bytes: Int
-        /// Watches of the same range get the same arrays.
+        /// The deliveries by range, so that watches of the same range share the same arrays.
         var told: [(range: KeyRange, piece: HistoryPiece)] = []
         var last: Revision { Revision(after.rawValue &+ Int64(items.count)) }
 
@@ -33,7 +33,7 @@ package struct HistoryPasses: Sendable {
             bytes += piece.ownBytes
         }
     }
-    /// Ordered by last use, the latest at the end.
+    /// The passes, ordered by last use with the latest at the end.
     private var passes: [Pass] = []
     package private(set) var bytes = 0
 

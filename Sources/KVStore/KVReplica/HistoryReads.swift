@@ -5,9 +5,9 @@ import NIOCore
 import Synchronization
 
 package final class HistoryReads: Sendable {
-    /// Views that wait or are being made.
+    /// The limit on the views that wait or are being built.
     package static let viewsMax = 64
-    /// Watches that have not caught up.
+    /// The limit on the watches that have not caught up.
     static let replaysMax = 10_000
 
     private struct State {

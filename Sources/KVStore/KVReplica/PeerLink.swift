@@ -26,7 +26,7 @@ final class PeerLink: @unchecked Sendable {
     private var isDialling = false
     private var isClosed = false
     private var isDirty = false
-    /// There was a connection before this dial.
+    /// Whether there was a connection before this dial.
     private var wasConnected = false
     private var backoffMilliseconds: Int64 = 10
     private var connectedAt: Int64 = 0

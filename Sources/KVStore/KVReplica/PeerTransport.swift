@@ -35,7 +35,8 @@ struct PeerTransportEvents {
 
 /// Unchecked: everything but `init` runs on the event loop.
 final class PeerTransport: @unchecked Sendable {
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     static let inboundMax = 256
     private let configuration: ReplicaConfiguration
     private let eventLoop: any EventLoop

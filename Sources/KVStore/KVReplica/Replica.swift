@@ -110,7 +110,7 @@ package final class Replica: Sendable {
     /// Removes history below the revision; refused when it is compacted already or in the future.
     package func compact(to revision: Revision) async throws(ProposeError) { _ = try await execute(.compact(revision)) }
 
-    /// `id` none: the store picks one.
+    /// Grants a lease. If `id` is `.none`, the store picks one.
     package func grantLease(
         _ id: LeaseID, ttlSeconds: Int64
     ) async throws(ProposeError) -> (

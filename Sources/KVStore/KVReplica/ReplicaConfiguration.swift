@@ -86,7 +86,7 @@ package struct ReplicaConfiguration: Sendable {
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = ReplicaLimits().applyKeysMax
-    /// Entries, changes and notices of one output.
+    /// The limit on the entries, changes and notices of one output.
     package var applyWorkMax = ReplicaLimits().applyWorkMax
     /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
@@ -147,7 +147,8 @@ package struct ReplicaConfiguration: Sendable {
     /// Logs only errors that end the replica.
     package mutating func silence() { logger.logLevel = .critical }
 
-    /// Plain TCP is for loopback only; a replica is among its own initial peers unless it joins.
+    /// Checks the configuration. Plain TCP is for loopback only, and a replica must be among its initial peers unless
+    /// it joins.
     package func validate() throws(ConfigurationError) {
         let isLoopback = listenHost.hasPrefix("127.") || listenHost == "::1" || listenHost == "localhost"
         if tls == nil, !isLoopback {

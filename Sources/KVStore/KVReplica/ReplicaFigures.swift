@@ -46,7 +46,7 @@ package final class DurationHistogram: Sendable {
 package final class PeerTally: Sendable {
     package let sentBytes = Atomic<UInt64>(0)
     package let receivedBytes = Atomic<UInt64>(0)
-    /// Messages that were dropped: not connected, or too much was waiting.
+    /// The number of messages that were dropped because the peer was not connected or its queue was full.
     package let sentFailures = Atomic<UInt64>(0)
     package let isConnected = Atomic<Bool>(false)
     /// The connection's round-trip times as the kernel measures them, sampled each time the figures are read.
@@ -55,9 +55,9 @@ package final class PeerTally: Sendable {
 
 /// The figures of one replica.
 package final class ReplicaFigures: Sendable {
-    /// Saves of the log, each with its sync.
+    /// The durations of log saves, including their syncs.
     package let logSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
-    /// Checkpoints of the state, each with its sync.
+    /// The durations of state checkpoints, including their syncs.
     package let stateSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
     private let tallies = Mutex<[PeerID: PeerTally]>([:])
 

@@ -56,7 +56,7 @@ final class Mailbox: Sendable {
 
     enum Posted { case first, queued, overloaded, stopped }
 
-    /// `.first`: the loop has to be woken.
+    /// Queues an input. If the result is `.first`, the caller must wake the loop.
     func post(_ input: ReplicaInput) -> Posted {
         box.withLock { box in
             if box.isClosed { return .stopped }

@@ -4,7 +4,7 @@ import Raft
 import Synchronization
 
 extension ReplicaLoop {
-    /// Readers wait for no more than this many entries.
+    /// The maximum number of entries that are applied in place while readers wait.
     private static let entriesInPlaceMax: UInt64 = 512
 
     /// While a published snapshot exists, each change copies the nodes that it touches. If no reader has used the

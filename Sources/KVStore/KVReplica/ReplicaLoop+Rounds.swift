@@ -9,7 +9,7 @@ extension ReplicaLoop {
     /// The limit on deliveries in one round. Beyond it, a watch that needs history waits for the next round.
     private static let noticesMax = 10_000
 
-    /// Inputs that wait from the last round go first.
+    /// Processes waiting inputs, starting with those left over from the last round.
     func drain() {
         guard !isPutOff else { return }
         takeWaiting()

@@ -64,7 +64,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private(set) var isOnProbation: Bool
     /// The data directory's founding mark; nil if it was created without one.
     var foundingMark: FoundingMark?
-    /// Adds a member that lost its disk again; set before the start.
+    /// The handler that readmits a member that lost its disk. It is set before the start.
     let readmission = Mutex<(@Sendable (PeerID) async -> PeerReentryAnswer)?>(nil)
     private(set) var isEnded = false
     var room: DiskRoom

@@ -29,7 +29,7 @@ final class StateWriter: @unchecked Sendable {
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
     private var isBusy = false
-    /// Some writes are not synced by a checkpoint yet.
+    /// Whether some writes have not been synced by a checkpoint yet.
     private var isDirty = false
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64

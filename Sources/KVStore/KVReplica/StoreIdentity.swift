@@ -71,8 +71,8 @@ package struct StoreIdentity: Hashable, Sendable {
         ["state.sqlite", "members"].contains { access("\(directory)/\($0)", F_OK) == 0 }
     }
 
-    /// Durable when it returns. With `making`, that makes the data in between, and the directory is refused until both
-    /// are complete. Without it, an interrupted write leaves the directory as it was.
+    /// Writes the identity durably. `making`, if given, creates the data in between, and the directory is refused until
+    /// both are complete. Without it, an interrupted write leaves the directory as it was.
     package func write(to directory: String, making: (() throws -> Void)? = nil) throws {
         let old = supersedes.map { "\nsupersedes \(String($0, radix: 16))" }.joined()
         let text = """

@@ -66,7 +66,7 @@ package struct StoppedStore: Sendable {
     }
     /// Whether this is the store of a witness, which has no keys to recover.
     package var isWitness: Bool { identity?.isWitness ?? false }
-    /// Leaves enough room for later revisions.
+    /// The highest revision that may be restored. It leaves enough room for later ones.
     private static let revisionMax: Int64 = 1 << 62
     private let disk: ReplicaDisk
 

@@ -48,7 +48,7 @@ package enum SupersededMark {
             """)
     }
 
-    /// Durable when it returns.
+    /// Writes the mark durably.
     static func write(_ directory: String, by new: UInt64) throws(ConfigurationError) {
         let path = "\(directory)/\(fileName)"
         do throws(FileError) {

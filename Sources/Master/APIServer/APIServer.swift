@@ -89,7 +89,7 @@ package final class APIServer: HTTPService {
     let health: HealthChecks
     let draining = Atomic<Bool>(false)
 
-    /// Everything an API server works with. `group` gives the event loops of watches and of calls to kubelets.
+    /// `group` provides the event loops for watches and for calls to kubelets.
     package init(
         _ configuration: APIServerConfiguration, store: any ReplicatedStore, schema: SchemaTable, policy: Policy,
         metrics: MetricsRegistry, group: any EventLoopGroup, logger: Logger

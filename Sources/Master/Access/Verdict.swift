@@ -27,7 +27,7 @@ package struct Verdict: Sendable {
         refusal = error
     }
 
-    /// Decides by the objects that `reader` has.
+    /// Authenticates and authorizes a request, using the objects in `reader`.
     package init(
         _ asked: RequestAttributes, _ credentials: Credentials, _ access: AccessControl, _ reader: any ObjectReader
     ) {

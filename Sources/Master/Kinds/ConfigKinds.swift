@@ -45,7 +45,7 @@ struct SecretKind: StoredKind {
         if (write.object["type"]?.string ?? "").isEmpty { write.object["type"] = old["type"] }
     }
 
-    /// `stringData` is for writing only.
+    /// Merges the write-only `stringData` into `data`.
     private func mergeStrings(_ object: inout JSON) {
         for member in object["stringData"]?.object?.members ?? [] {
             object["data", member.key] = .string(Base64.encode(Array((member.value.string ?? "").utf8)))

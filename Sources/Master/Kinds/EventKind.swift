@@ -19,7 +19,7 @@ struct EventKind: StoredKind {
         return Metadata.check(write.object, names: names, isNamespaced: true, judgesFinalizers: false)
     }
 
-    /// Members that upstream always prints in the core version.
+    /// Adds the empty fields that upstream always serializes in the core version.
     func fill(_ write: inout WriteRequest) {
         guard write.object.apiVersion == "v1" else { return }
         for member in ["reportingComponent", "reportingInstance"] where write.object[member] == nil {

@@ -19,7 +19,7 @@ struct NodeKind: StoredKind {
         fillStatus(&write.object)
     }
 
-    /// Members that upstream always prints.
+    /// Adds the empty status fields that upstream always serializes.
     private func fillStatus(_ node: inout JSON) {
         let texts = [
             "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion",
@@ -41,7 +41,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// `podCIDR` and the first of `podCIDRs` are the same; where they differ, the older field `podCIDR` wins.
+    /// Makes `podCIDR` and the first of `podCIDRs` agree. If they differ, the older field `podCIDR` wins.
     private func syncPodCIDR(_ node: inout JSON) {
         let first = node["spec", "podCIDRs"]?.elements.first
         if let range = node["spec", "podCIDR"]?.string, !range.isEmpty {
@@ -94,7 +94,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// Upstream reports taints under `metadata`, not `spec`.
+    /// Checks the taints. As in upstream, errors are reported under `metadata`, not `spec`.
     private func taints(_ taints: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.taints"
         var seen = Set<String>()

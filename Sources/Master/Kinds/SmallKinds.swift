@@ -12,7 +12,7 @@ package struct ServiceAccountKind: StoredKind {
 
     package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) { keepNames(&write.object) }
 
-    /// Secrets are in the account's namespace: of a reference only the name counts.
+    /// Reduces each Secret reference to its name, because the Secrets are in the account's namespace.
     private func keepNames(_ account: inout JSON) {
         guard let secrets = account["secrets"]?.array else { return }
         account["secrets"] = .array(
@@ -41,7 +41,7 @@ struct LeaseKind: StoredKind {
 
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) { dropElection(&write.object) }
 
-    /// Coordinated leader election is a feature that is off.
+    /// Drops the fields of coordinated leader election, a feature that is disabled.
     private func dropElection(_ lease: inout JSON) {
         for member in ["strategy", "preferredHolder"] { lease.setValue(nil, at: ["spec", member]) }
     }

@@ -7,7 +7,8 @@ import Logging
 import Synchronization
 
 final class ClientDismissal: Sendable {
-    /// Most elections are over by then, and balancers have asked for the master's health.
+    /// The time without a leader before clients are first asked to reconnect. By then most elections are over, and load
+    /// balancers have probed the master.
     static let grace = Duration.seconds(1)
     static let pauseMax = Duration.seconds(30)
 

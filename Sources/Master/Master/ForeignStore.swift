@@ -7,8 +7,8 @@ package enum ForeignStore {
         "the keys are those of kube-apiserver, which Tern's masters cannot read. 'tern kv' can serve them to "
         + "kube-apiserver; to move the objects to Tern, copy them through the API (docs/moving.md)"
 
-    /// `count` gives the number of keys in a range. Every cluster has namespaces. A store that has those of a master
-    /// too is in use as a master's store, and is not foreign.
+    /// Whether a store holds the data of another API server. Every cluster has namespaces; a store that also has them
+    /// under Tern's keys is a master's. `count` gives the number of keys in a range.
     package static func isForeign(count: (KeyRange) -> Int) -> Bool {
         count(.prefix(Key("/registry/namespaces/"))) > 0 && count(.prefix(Key("/registry/core/namespaces/"))) == 0
     }

@@ -249,7 +249,7 @@ package final class MasterNode: Sendable {
         return result
     }
 
-    /// How the API server reaches kubelets, other masters and aggregated servers.
+    /// The API server's settings, including how it reaches kubelets, other masters and aggregated servers.
     private static func serverSettings(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica
     ) throws -> APIServerConfiguration {
@@ -307,7 +307,8 @@ package final class MasterNode: Sendable {
         return HTTPServer(configuration: http, service: service, group: group, logger: logger)
     }
 
-    /// Outside clients may read everything and write everything but the API's own objects.
+    /// The etcd interface, unless it is disabled. Its clients may read everything, and write everything but the API's
+    /// own objects.
     private static func etcdServer(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica,
         _ group: any EventLoopGroup, _ logger: Logger

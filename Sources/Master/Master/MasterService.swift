@@ -110,7 +110,7 @@ struct MasterService: HTTPService {
         return keyCheck.problem
     }
 
-    /// Masters that are still learners are left out.
+    /// The cluster settings for workers. Their list of masters leaves out learners and the witness.
     private var settings: ClusterSettings {
         var settings = configuration.clusterSettings
         settings.masters = replica.status.members.filter { $0.role == .voter && !$0.isWitness }

@@ -29,7 +29,7 @@ final class ServingCertificate: Sendable {
             rules: configuration.tlsRules)
     }
 
-    /// Names beside this master's own.
+    /// The names in the certificate other than this master's own.
     var names: ControlPlaneNames { shown.withLock { $0 } }
 
     /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if

@@ -19,7 +19,7 @@ package struct AddressChoice: Sendable {
     package var candidates: [Candidate]
     /// The kernel's table of IPv4 routes, as `/proc/net/route` shows it.
     package var routes: String
-    /// That of IPv6 routes, as `/proc/net/ipv6_route` shows it.
+    /// The IPv6 routes, as `/proc/net/ipv6_route` shows them.
     package var routesV6: String
 
     package init(candidates: [Candidate], routes: String, routesV6: String = "") {

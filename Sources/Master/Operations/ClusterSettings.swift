@@ -28,7 +28,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var serviceAccountIssuer = ""
     package var apiAudiences = ""
     package var jwksURI = ""
-    /// `true` or `false`.
+    /// Whether pod tokens get an extended lifetime: `true` or `false`.
     package var extendsTokens = "true"
     /// Each master may come to run the controller of load balancers.
     package var cloudProvider = "none"
@@ -57,7 +57,7 @@ package struct ClusterSettings: Hashable, Sendable {
     /// The flags that need not be the same on all workers.
     private static let recommendedNames: Set<String> = ["seccomp-default", "pod-max-pids"]
 
-    /// Members that a master of another version does not send get their defaults.
+    /// Parses a master's settings. Fields that a master of another version does not send get their defaults.
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []
         for (name, path) in Self.names { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }

@@ -20,7 +20,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
 
     /// The shared `host:port` of all masters; nil if each is reached at its own address.
     package private(set) var endpoint: String?
-    /// Names and addresses that certificates have besides.
+    /// Additional names and addresses for the certificates.
     package private(set) var further: [String] = []
     private var endpointHost: String?
 

@@ -34,7 +34,7 @@ package struct DashboardGate: Sendable {
     private let key: String
     private let cookieName: String
 
-    /// Dashboards on several ports share the browser's cookies, so that each has a name of its own.
+    /// The cookie's name derives from the key, because dashboards on several ports share the browser's cookies.
     package init(key: String) {
         self.key = key
         cookieName = "tern-\(key.prefix(4))"
@@ -66,7 +66,7 @@ package struct DashboardGate: Sendable {
         return String(host.prefix { $0 != ":" }).lowercased()
     }
 
-    /// Paths that the page reads. None of them needs a percent sign.
+    /// Whether the dashboard reads this path. None of its paths needs a percent sign.
     private static func isRead(_ path: String) -> Bool {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
         if path.contains("%") || parts.contains(".") || parts.contains("..") { return false }

@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Permanently failed pods are left to their owners.
+    /// The finding for a pending or running pod, if it has a problem. Permanently failed pods are left to their owners.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

@@ -9,7 +9,7 @@ package struct MetricsText: Sendable {
     package static let bytesMax = 16 << 20
     package private(set) var samples: [String: [Sample]] = [:]
 
-    /// Lines without a sample are ignored.
+    /// Parses Prometheus' text format. Lines without a sample are ignored.
     package init(_ text: String) {
         for line in text.utf8.prefix(Self.bytesMax).split(separator: UInt8(ascii: "\n"))
         where line.first != UInt8(ascii: "#") {
@@ -24,7 +24,7 @@ package struct MetricsText: Sendable {
         }
     }
 
-    /// `{a="b",c="d"}`; the needed labels have no quotes in their values.
+    /// Parses `{a="b",c="d"}`. The labels that are needed here have no quotes in their values.
     private static func labels(_ text: Substring) -> [String: String] {
         var found: [String: String] = [:]
         for part in text.drop(while: { $0 == "{" }).split(separator: "\",") {

@@ -12,7 +12,7 @@ package struct PastObject: Hashable, Sendable {
         self.tree = tree
     }
 
-    /// `deployments.apps/shop/web`.
+    /// The object's key, such as `deployments.apps/shop/web`.
     package var key: String { Self.key(resource, tree.namespace, tree.name) }
     package static func key(_ resource: GroupVersionResource, _ namespace: String, _ name: String) -> String {
         resource.groupResource + "/" + (namespace.isEmpty ? "" : "\(namespace)/") + name

@@ -159,7 +159,7 @@ package struct PodTrace: Sendable {
         return ready.at + (ready.seconds ?? 0) - first.at
     }
 
-    /// Names, those of the main containers first.
+    /// The names of the containers, the main ones first.
     private var containers: [JSON] {
         ["containers", "initContainers", "ephemeralContainers"].flatMap { pod["spec", $0]?.elements ?? [] }
             .compactMap { $0["name"] }

@@ -45,7 +45,7 @@ package enum PodTraceTable {
             String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }
 
-    /// `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
+    /// Formats a duration: `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
     package static func time(_ seconds: Double) -> String {
         let milliseconds = max(0, min(seconds, 1e9)) * 1000
         if milliseconds < 10 { return "\((milliseconds * 10).rounded() / 10) ms" }

@@ -16,7 +16,7 @@ package enum SealedIdentity {
     ]
     /// The file with the encryption keys of stored values. Clusters that were created before encryption have none.
     package static let keyFile = "encryption.yaml"
-    /// Files that are there in some clusters: `keyFile`, and those of keys that are replaced, or were.
+    /// The files that only some clusters have: `keyFile`, and those of current or past key rotations.
     package static let furtherFiles = [
         keyFile, "ca-bridge.crt", "sa.pub", "ca.next.key", "store-ca.next.key", "front-proxy-ca.next.key", "sa.next.key"
     ]

@@ -51,7 +51,7 @@ package struct Selection: Sendable {
         }
     }
 
-    /// `deploy`, `deployment`, `deployments`, `deployments.apps`.
+    /// Finds a resource by any of its names: `deploy`, `deployment`, `deployments`, `deployments.apps`.
     private static func resource(_ type: String, _ schema: SchemaTable) -> ResourceSchema? {
         let served = schema.served.filter { $0.verbs.contains("create") && $0.resource.group != "events.k8s.io" }
         return served.first { $0.plural == type || $0.singular == type || $0.shortNames.contains(type) }

@@ -46,7 +46,7 @@ extension MetricsText {
 package struct UpgradePlan: Sendable {
     /// How the members are started.
     package enum Home: Sendable { case services, developmentCluster }
-    /// Daily backups are up to 25 hours apart.
+    /// The age at which a backup counts as old. Daily backups are up to 25 hours apart.
     static let backupHoursMax = 26.0
 
     package var target: ProgramVersion

@@ -31,7 +31,7 @@ package struct UserContext: Sendable {
     package private(set) var token: Source?
     package private(set) var program: Program?
     package private(set) var namespace = "default"
-    /// Settings of the user and the cluster that are there and not read here.
+    /// The settings of the user and the cluster that are present but not supported here.
     package private(set) var unread: [String] = []
 
     /// Reads the context `name`, or the current one, from kubeconfigs. Relative paths in each file are resolved against

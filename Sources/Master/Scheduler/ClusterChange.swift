@@ -97,7 +97,7 @@ extension Resources {
 }
 
 extension Constraints {
-    /// Some constraint depends on topology domains, which labels of nodes define.
+    /// Whether any constraint depends on topology domains, which the labels of nodes define.
     var hasDomains: Bool { !affinity.isEmpty || !antiAffinity.isEmpty || spread.contains(where: \.isHard) }
 
     /// A hard spread constraint counts this pod.

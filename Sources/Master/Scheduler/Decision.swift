@@ -85,7 +85,7 @@ package enum Decider {
         return feasible[winners.randomElement(using: &random) ?? 0]
     }
 
-    /// `0/2 nodes are available: 2 Insufficient cpu.`
+    /// Summarizes the reasons: `0/2 nodes are available: 2 Insufficient cpu.`
     static func summary(_ reasons: [String], nodes: Int) -> String {
         let counts = Dictionary(reasons.map { ($0, 1) }, uniquingKeysWith: +)
         let parts = counts.map { "\($1) \($0)" }.sorted()

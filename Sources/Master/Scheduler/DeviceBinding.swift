@@ -4,7 +4,7 @@
 import API
 
 extension Binding {
-    /// Keeps a claim as long as it has devices.
+    /// The finalizer that keeps a claim as long as it has devices.
     static let deviceProtection = "resource.kubernetes.io/delete-protection"
     /// The time limit for preparing devices; Kubernetes' default.
     private static let devicesWithin = Duration.seconds(600)

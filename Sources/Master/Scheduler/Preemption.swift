@@ -7,7 +7,7 @@ import API
 /// Pods to delete so that a pod of higher priority fits on a node.
 package struct Preemption: Sendable, Hashable {
     package var node: String
-    /// Keys (`namespace/name`) and uids.
+    /// The pods to preempt, by key (`namespace/name`) and uid.
     package var victims: [Victim]
 
     package struct Victim: Sendable, Hashable {
@@ -28,14 +28,14 @@ package struct Preemption: Sendable, Hashable {
 
 /// The search for victims, for a pod that no node takes.
 package struct PreemptionSearch: Sendable {
-    /// Nodes beyond this many candidates are not tried, unless these are less than a tenth of all.
+    /// The search stops at this many candidate nodes, or at a tenth of all nodes if that is more.
     static let candidatesMin = 100
 
     private let cycle: Cycle
     private let refusals: [(slot: Int, refusal: Refusal)]
     private let slots: [NodeState]
     private let nominated: NodeState?
-    /// There is a pod of lower priority on some node.
+    /// Whether any node has a pod of lower priority.
     private let hasVictims: Bool
 
     init(_ cycle: Cycle, _ snapshot: Snapshot, _ refusals: [(slot: Int, refusal: Refusal)]) {
@@ -74,7 +74,7 @@ package struct PreemptionSearch: Sendable {
         return devices.movable == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"
     }
 
-    /// Victims of an earlier preemption are still ending on the nominated node.
+    /// Whether victims of an earlier preemption are still terminating on the nominated node.
     private var isWaiting: Bool {
         guard let nominated else { return false }
         return nominated.pods.values.contains { $0.isPreempted && $0.priority < cycle.pod.priority }

@@ -25,7 +25,7 @@ package struct SchedulerCore: Sendable {
     package private(set) var queue = SchedulingQueue()
     /// Pods that wait for a node, by key.
     private var waiting: [String: SchedulingPod] = [:]
-    /// Pods decided but not yet seen as bound, by key: the uid.
+    /// The uids of the pods that were assigned a node but are not yet seen as bound, by key.
     private var assumed: [String: String] = [:]
     /// Nodes on which room is made for a waiting pod, by its key.
     private var nominations: [String: String] = [:]
@@ -153,7 +153,7 @@ package struct SchedulerCore: Sendable {
         removePod(pod.key, now: now)
     }
 
-    /// Leadership is lost: assumptions are void.
+    /// Drops all assumed pods and held devices after leadership is lost.
     package mutating func reset() {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]

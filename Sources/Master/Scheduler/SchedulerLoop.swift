@@ -13,7 +13,7 @@ package struct SchedulerOptions: Sendable {
     package var name = "default-scheduler"
     /// The maximum number of concurrent writes of bindings and failure conditions.
     package var writesMax = 128
-    /// Milliseconds since 1970.
+    /// The clock, in milliseconds since 1970.
     package var now: @Sendable () -> Int64
     /// Receives measurements for the metrics.
     package var measure: @Sendable (SchedulerMeasure) -> Void = { _ in }

@@ -47,7 +47,7 @@ package struct SchedulingQueue: Sendable {
 
     private var entries: [String: Entry] = [:]
     private var turns: [Turn] = []
-    /// May contain entries that are out of date; these are dropped when they are reached.
+    /// The times at which resting pods are due. Outdated entries are dropped when they are reached.
     private var alarms: [Alarm] = []
     private var refusedKeys: Set<String> = []
     private var serial: UInt64 = 0
@@ -86,18 +86,18 @@ package struct SchedulingQueue: Sendable {
         return nil
     }
 
-    /// No node takes the pod: it waits for a change.
+    /// Records that the pod fits no node. It then waits for a change.
     package mutating func refused(_ key: String, now: Int64) {
         rest(key, .refused, until: now &+ Self.unschedulableMillisecondsMax)
     }
 
-    /// Something went wrong on the way: it is tried again after its back-off.
+    /// Records that an attempt failed. The pod is tried again after its back-off.
     package mutating func failed(_ key: String, now: Int64) {
         guard let entry = entries[key] else { return }
         rest(key, .backoff, until: now &+ Self.backoff(entry.attempts))
     }
 
-    /// Something changed: refused pods that it may help are tried again, after their back-off.
+    /// Handles a change: unschedulable pods that it may help are tried again after their back-off.
     package mutating func changed(now: Int64, helps: (String) -> Bool) {
         let woken = refusedKeys.filter(helps).compactMap { key in entries[key].map { (key, $0) } }
         for (key, entry) in woken.sorted(by: { $0.1.serial < $1.1.serial }) {

@@ -48,8 +48,8 @@ package enum BackendHealth: Hashable, Sendable {
 package struct BackendTable: Sendable {
     /// Probes in a row that must succeed before a failed backend is active again.
     package static let recoveryProbes = 2
-    /// Failed probes after which a backend that refuses connections loses those that it has: about 3 s. A server that
-    /// stops takes no new ones and still answers the requests in flight.
+    /// The number of failed probes, about 3 s, after which a backend that refuses connections loses its existing ones.
+    /// A stopping server accepts no new connections but still answers the requests in flight.
     package static let leavingProbes = 10
 
     private struct Row: Sendable {
@@ -94,7 +94,7 @@ package struct BackendTable: Sendable {
     /// The backends that said at their last answer that they are cut off.
     package var cutOff: [Backend] { backends.filter { rows[$0]?.isCutOff == true } }
 
-    /// New list; known backends keep their state. Returns those that are gone.
+    /// Replaces the list; known backends keep their state. Returns those that are gone.
     @discardableResult
     package mutating func replace(_ backends: [Backend]) -> [Backend] {
         let gone = rows.keys.filter { !backends.contains($0) }.sorted()

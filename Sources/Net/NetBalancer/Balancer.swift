@@ -22,10 +22,10 @@ package struct BalancerConfiguration: Sendable {
     package var probeTimeoutMax: TimeAmount = .seconds(3)
     /// Failed probes in a row after which a backend counts as failed.
     package var probeFailuresMax = 2
-    /// Connections from this machine.
+    /// The limit on the connections from this machine.
     package var connectionsMax = 10_000
-    /// Connections from all other hosts and from pods; a single one gets half of them. Together they must stay below
-    /// the number that a backend takes from one host, or this machine's own clients are refused there.
+    /// The limit on the connections from all other hosts and from pods; a single one gets half. It must stay below a
+    /// backend's limit for one host, or this machine's own clients are refused there.
     package var outsideConnectionsMax = 4000
 
     package init() {}

@@ -2,7 +2,7 @@
 // backwards.
 
 struct DNSReader {
-    /// Pointers that one name may follow; a longer chain only costs time.
+    /// The maximum number of compression pointers in one name; a longer chain only costs time.
     static let jumpsMax = 32
 
     private let bytes: [UInt8]
@@ -85,7 +85,7 @@ struct DNSReader {
 struct RawRecord: Hashable, Sendable {
     var owner: DNSName
     var type: UInt16
-    /// EDNS keeps a size here, and flags in `seconds` (RFC 6891 §6.1.3).
+    /// The record's class. EDNS stores a size here, and flags in `seconds` (RFC 6891 §6.1.3).
     var `class`: UInt16
     var seconds: UInt32
     var start: Int

@@ -19,7 +19,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
     package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
     package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
 
-    /// Memory that it takes.
+    /// The approximate memory that the answer takes, in bytes.
     package var size: Int { bytes.count + records.count * 100 }
 
     /// Decodes an upstream response; nil if it does not answer this question.

@@ -35,7 +35,7 @@ package final class GRPCCall: Sendable {
     /// Sends one message.
     package func send(_ message: [UInt8]) { post(.message(message)) }
 
-    /// No more messages follow.
+    /// Signals that no more messages follow.
     package func finishSending() { post(.end) }
 
     /// Ends the call; `next` throws `.cancelled`.

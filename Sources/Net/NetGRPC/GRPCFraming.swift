@@ -102,7 +102,7 @@ private func hexDigit(_ byte: UInt8) -> UInt8? {
     }
 }
 
-/// `grpc-timeout`: at most eight digits and a unit.
+/// Formats a `grpc-timeout` value: at most eight digits and a unit.
 func encodeTimeout(_ time: TimeAmount) -> String {
     let nanoseconds = max(time.nanoseconds, 1)
     let units: [(Int64, String)] = [

@@ -11,7 +11,8 @@ package final class GRPCLocalCall: GRPCCallCarrier {
 
     private var waiting = CircularBuffer<GRPCServerOutgoing>()
     private var call: GRPCServerCall?
-    /// `next` runs. The service may send more from within it; the owner must have the older answer first.
+    /// Whether `next` is running. The service may send more from within it, but the owner must get the older answer
+    /// first.
     private var isTaking = false
     private let onAnswer: () -> Void
 

@@ -33,7 +33,7 @@ extension GRPCServerConnection {
         scheduleFlush()
     }
 
-    /// Messages of one call in a row are counted together.
+    /// Records written bytes. Consecutive messages of one call are counted together.
     private func note(_ call: GRPCServerCall, _ bytes: Int) {
         if let last = written.indices.last, written[last].call === call {
             written[last].bytes += bytes

@@ -30,7 +30,7 @@ final class GRPCServerConnection: ChannelDuplexHandler {
     private var lastStream: UInt32 = 0
     private var hasPreface = false
     private var hasSettings = false
-    /// Closes a connection whose client does not begin to speak HTTP/2.
+    /// The timer that closes a connection whose client does not start speaking HTTP/2.
     private var late: Scheduled<Void>?
     private var isStopping = false
     private var isOver = false

@@ -23,7 +23,7 @@ final class GRPCServerStream: GRPCCallCarrier {
     var unreported = 0
     var pending = GRPCSendQueue()
     var end: (GRPCStatus, GRPCMetadata)?
-    /// Checks whether the client still reads the rest of an answer.
+    /// The timer that checks whether the client still reads the rest of a response.
     var stall: Scheduled<Void>?
     /// The request is not gRPC: the answer has no trailers.
     var plain: PlainExchange?
@@ -87,7 +87,8 @@ final class GRPCServerStream: GRPCCallCarrier {
         }
     }
 
-    /// These bytes of the window were used: they are given back while the service reads messages.
+    /// Records that bytes of the flow-control window were used. They are returned to the client while the service reads
+    /// messages.
     func consumed(_ bytes: Int) {
         if isFinished || call?.wantsInput ?? true { connection?.release(self, bytes) } else { held += bytes }
     }

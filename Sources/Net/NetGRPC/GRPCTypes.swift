@@ -45,7 +45,7 @@ package struct GRPCChannelConfiguration: Sendable {
     /// The limit on the received bytes of one call that wait for their reader. Above it, reading stops.
     package var receiveBufferBytesMax = 1 << 20
     package var windowBytes = 1 << 20
-    /// HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
+    /// The limit on the HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
     package var controlFramesMax = 100_000
     /// The interval of PINGs while calls are open; nil sends none. A dead peer is detected after this interval plus the
     /// PING timeout.

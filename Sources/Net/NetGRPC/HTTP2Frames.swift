@@ -175,7 +175,7 @@ struct AnswerFields {
         text(value, &buffer)
     }
 
-    /// RFC 7541 §5.2, without Huffman coding.
+    /// Writes a string literal (RFC 7541 §5.2) without Huffman coding.
     private static func text(_ text: String, _ buffer: inout ByteBuffer) {
         var length = text.utf8.count
         if length < 127 {

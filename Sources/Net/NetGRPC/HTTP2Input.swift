@@ -7,7 +7,7 @@ package struct HTTP2Input {
 
     package init() {}
 
-    /// Memory held for them.
+    /// The memory that is held for the received bytes.
     package var capacity: Int { bytes.capacity }
 
     package mutating func append(_ new: ByteBuffer) { bytes.takeIn(new) }

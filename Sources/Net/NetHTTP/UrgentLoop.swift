@@ -7,7 +7,7 @@ import NIOPosix
 package final class UrgentLoop: TaskExecutor {
     package let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let eventLoop: any EventLoop
-    /// Takes precedence over threads with the usual 0, in this process and others.
+    /// The thread's niceness. It takes precedence over threads with the usual 0, in this process and others.
     private static let niceness: Int32 = -10
 
     package init() {

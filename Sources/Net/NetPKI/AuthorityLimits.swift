@@ -77,7 +77,7 @@ private enum Match {
         name.map { part in part.map { "\($0.type)=\((String($0.value) ?? "").lowercased())" } }
     }
 
-    /// `.example.com` means only hosts below it.
+    /// Whether a host name satisfies a name constraint. One like `.example.com` matches only hosts below it.
     private static func isHost(_ name: String, below top: String) -> Bool {
         let (name, top) = (name.lowercased(), top.lowercased())
         if top.isEmpty { return true }

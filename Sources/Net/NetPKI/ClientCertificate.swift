@@ -25,9 +25,9 @@ package struct ClientCertificate: Sendable, Equatable {
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.
     package var fingerprintSHA256: String
-    /// Verified by the CAs of users: the subject is the user.
+    /// Whether the CAs of users verified the certificate, so that its subject is the user.
     package var isUser = true
-    /// Verified by the CA of front proxies: the holder may name users in headers.
+    /// Whether the CA of front proxies verified the certificate, so that its holder may name users in headers.
     package var isFrontProxy = false
 
     /// Reads one DER certificate.
@@ -77,7 +77,7 @@ package enum CertificateUsage: Sendable, Hashable {
     }
 }
 
-/// Missing and unreadable extensions are treated alike: neither grants anything.
+/// Reads an extension; nil if it is missing or unreadable, so that neither case grants anything.
 func readExtension<T>(_ read: () throws -> T?) -> T? {
     do { return try read() } catch { return nil }
 }

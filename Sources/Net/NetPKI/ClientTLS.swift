@@ -42,13 +42,13 @@ package final class ClientTLS: Sendable {
     /// certificate.
     package var changes: Int { current.withLock { $0.changes } }
 
-    /// New connections show this identity.
+    /// Replaces the identity that new connections present.
     package func replace(identity: TLSIdentity?) throws(PKIError) {
         _ = try make(identity, alpn)
         current.withLock { $0 = Current(identity: identity, contexts: [:], changes: $0.changes + 1) }
     }
 
-    /// New connections trust these CAs.
+    /// Replaces the CAs that new connections trust.
     package func replace(trustRootsPEM: String) throws(PKIError) {
         let read = try readTrustRoots(trustRootsPEM)
         roots.withLock { $0 = .certificates(read) }

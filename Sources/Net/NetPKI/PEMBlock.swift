@@ -4,7 +4,7 @@ import FoundationEssentials
 import System
 
 package struct PEMBlock: Sendable, Equatable {
-    /// `CERTIFICATE`
+    /// The block's label, such as `CERTIFICATE`.
     package var type: String
     package var hasHeaders: Bool
     /// The decoded content; nil if it is not base64.

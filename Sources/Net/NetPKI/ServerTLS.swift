@@ -93,7 +93,7 @@ package final class ServerTLS: Sendable {
         try self.init(identity: identity, clientCAPEM: clientCAPEM, policy: policy, alpn: alpn)
     }
 
-    /// New connections show this identity and, when `clientCAPEM` is given, trust this bundle.
+    /// Replaces the identity for new connections and, if `clientCAPEM` is given, the trusted CAs.
     package func replace(identity: TLSIdentity, clientCAPEM: String? = nil) throws(PKIError) {
         let bundle = clientCAPEM ?? current.withLock { $0.clientCAPEM }
         let made = try Self.make(identity, bundle, frontProxyCAPEM, policy, alpn, rules)

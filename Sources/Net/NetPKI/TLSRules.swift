@@ -23,7 +23,7 @@ package struct TLSRules: Hashable, Sendable {
     /// The cipher suites of TLS 1.2, best first; empty: the default ones. Those of TLS 1.3 cannot be chosen.
     package private(set) var suites: [String] = []
 
-    /// TLS 1.2 or newer.
+    /// The default rules: TLS 1.2 or newer.
     package init() {}
 
     /// Parses the versions and suites; nil or empty selects the default.

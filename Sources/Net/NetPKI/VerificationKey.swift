@@ -30,7 +30,7 @@ package struct VerificationKey: Sendable {
 
     private let key: Key
 
-    /// Big-endian numbers.
+    /// An RSA key from big-endian numbers.
     package init(modulus: [UInt8], exponent: [UInt8]) throws(PKIError) {
         guard modulus.count <= Self.modulusMax, exponent.count <= 8 else {
             throw .unsupported("the RSA key is too long")

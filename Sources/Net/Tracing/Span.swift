@@ -76,7 +76,8 @@ package struct Span: Sendable {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: value >> UInt64($0)) }
     }
 
-    /// Rounded to microseconds, because a Double cannot hold current timestamps more precisely.
+    /// Converts seconds to nanoseconds, rounded to microseconds because a Double cannot hold current timestamps more
+    /// precisely.
     private static func nanoseconds(_ seconds: Double) -> UInt64 {
         UInt64((max(0, min(seconds, 1.8e10)) * 1e6).rounded()) * 1000
     }
@@ -87,7 +88,7 @@ package struct Span: Sendable {
 }
 
 extension ProtobufWriter {
-    /// Repeated `KeyValue`.
+    /// Writes attributes as a repeated `KeyValue` field.
     fileprivate mutating func attributes(_ number: UInt32, _ attributes: [(name: String, value: SpanValue)]) {
         for (name, value) in attributes {
             message(number) { pair in

@@ -12,7 +12,7 @@ package struct TraceID: Hashable, Sendable {
         self.low = low
     }
 
-    /// 32 hexadecimal digits; the hyphens of a uid are passed over. Nil for every other text.
+    /// Parses 32 hexadecimal digits, ignoring the hyphens of a uid; nil for any other text.
     package init?(_ text: some StringProtocol) {
         let digits = text.utf8.filter { $0 != UInt8(ascii: "-") }
         guard digits.count == 32, let high = Hex.number(digits[..<16]), let low = Hex.number(digits[16...]) else {
@@ -71,7 +71,7 @@ package struct TraceContext: Hashable, Sendable {
 }
 
 enum Hex {
-    /// Up to 16 digits; nil when another character is among them.
+    /// Parses up to 16 hexadecimal digits; nil if there is any other character.
     static func number(_ digits: some Collection<UInt8>, capitals: Bool = true) -> UInt64? {
         var value: UInt64 = 0
         for digit in digits {
@@ -86,7 +86,7 @@ enum Hex {
         return value
     }
 
-    /// 16 digits.
+    /// Formats a number as 16 hexadecimal digits.
     static func text(_ value: UInt64) -> String {
         let digits = String(value, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits

@@ -16,7 +16,7 @@ package struct ContainerMount: Sendable, Equatable {
     package var propagation = MountPropagation.none
     /// The runtime gives the files the container's SELinux label.
     package var isRelabelled = false
-    /// Mounts below a read-only one are read-only too.
+    /// Whether the mounts below a read-only mount are read-only too.
     package var isReadOnlyRecursively = false
     /// The ids as which the container sees the files' owners.
     package var users: UserRange?
@@ -121,7 +121,7 @@ package struct ContainerSecurity: Sendable, Equatable {
     package var runAsGroup: Int64?
     package var isRootReadOnly = false
     package var supplementalGroups: [Int64] = []
-    /// No groups but these, whatever the image says.
+    /// Whether the container gets only the listed groups, whatever the image says.
     package var hasStrictGroups = false
     package var noNewPrivileges = false
     package var maskedPaths: [String] = []
@@ -189,7 +189,7 @@ package struct ContainerConfig: Sendable, Equatable {
     package var tty = false
     package var resources = ContainerResources()
     package var security = ContainerSecurity()
-    /// Names of the Container Device Interface.
+    /// Device names in the notation of the Container Device Interface (CDI).
     package var namedDevices: [String] = []
     /// The signal that ends the container, by its number in CRI; 0: the image's.
     package var stopSignal: Int32 = 0

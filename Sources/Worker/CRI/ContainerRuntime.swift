@@ -11,7 +11,7 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
         self.message = message
     }
 
-    /// cri-dockerd passes on Docker's message without the gRPC code.
+    /// Whether the object was not found. cri-dockerd passes on Docker's message without the gRPC code.
     package var isNotFound: Bool { code == 5 || (code == 2 && message.contains("No such container")) }
     package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }

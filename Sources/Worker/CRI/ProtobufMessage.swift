@@ -27,7 +27,7 @@ extension [String: String] {
 }
 
 extension ProtobufWriter {
-    /// `Int64Value` and its like: nil is an absent message, 0 is a present one.
+    /// Writes a wrapper such as `Int64Value`. Nil omits the message, while 0 writes it.
     mutating func wrapped(_ number: UInt32, _ value: Int64?) {
         guard let value else { return }
         message(number) { $0.int64(1, value) }

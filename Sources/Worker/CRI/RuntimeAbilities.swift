@@ -4,9 +4,9 @@ import Protobuf
 /// The features of one handler, which a RuntimeClass names; "" is the default one.
 package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
     package var name = ""
-    /// Mounts below a read-only mount may be read-only too.
+    /// Whether the runtime can make the mounts below a read-only mount read-only too.
     package var mountsReadOnlyRecursively = false
-    /// Pods may have user namespaces of their own.
+    /// Whether the runtime supports user namespaces for pods.
     package var hasUserNamespaces = false
     package init() {}
 

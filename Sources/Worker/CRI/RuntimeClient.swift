@@ -8,9 +8,10 @@ package struct RuntimeClient: ContainerRuntime {
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
-    /// Kubernetes' default for calls that neither stop, pull nor execute.
+    /// Kubernetes' default timeout for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
-    /// Pods share a pull, and containerd 1.6 never gives up a stalled one: without a limit they would wait for ever.
+    /// The timeout of a pull. Pods share a pull, and containerd 1.6 never gives up a stalled one, so they would
+    /// otherwise wait for ever.
     static let pullSeconds: Int64 = 3600
     /// The timeout of commands that have none of their own. Hooks end with their container or with the pod's grace
     /// period.

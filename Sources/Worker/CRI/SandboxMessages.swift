@@ -35,14 +35,14 @@ package struct NamespaceOptions: Sendable, Equatable {
 
 /// Ids of a pod: 0 inside is `first` on the machine.
 package struct UserRange: Sendable, Hashable {
-    /// Ids of one pod, as in Kubernetes.
+    /// The number of IDs of one pod, as in Kubernetes.
     package static let count: UInt32 = 65_536
     package var first: UInt32
     package init(first: UInt32) { self.first = first }
 }
 
 extension UserRange {
-    /// `IDMapping`.
+    /// Encodes the range as an `IDMapping`.
     func write(_ w: inout ProtobufWriter) {
         w.uint64(1, UInt64(first))
         w.uint64(3, UInt64(Self.count))

@@ -34,7 +34,7 @@ package struct AnswerCache: Sendable {
 
     package var count: Int { entries.count }
 
-    /// `now` in seconds. The caller subtracts the age from the records' TTL.
+    /// A cached answer and its age, which the caller subtracts from the records' TTL. `now` is in seconds.
     package mutating func find(_ key: Key, now: Int) -> (answer: ForwardedAnswer, age: UInt32)? {
         guard let entry = entries[key] else { return nil }
         let age = UInt32(clamping: now - entry.since)

@@ -29,7 +29,7 @@ final class DNSResolver: Sendable {
     private let forwarder: DNSForwarder
     private let loop: any EventLoop
     private let cache = Mutex(AnswerCache())
-    /// Questions without an answer yet.
+    /// The number of unanswered questions.
     private let open = Atomic(0)
 
     init(zone: SharedZone, forwarder: DNSForwarder, loop: any EventLoop) {

@@ -14,7 +14,7 @@ package struct DNSConfiguration: Sendable {
     package var hosts: [String]
     package var port: Int
     package var domain: String
-    /// Addresses of servers for every other name, a port other than 53 behind `#`.
+    /// The servers for all other names, each an address with an optional `#port`.
     package var upstreams: [String]
 
     package init(host: String, port: Int = 53, domain: String = "cluster.local", upstreams: [String]) {
@@ -163,7 +163,7 @@ final class DNSDatagramHandler: ChannelInboundHandler {
 final class DNSStreamHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
-    /// Most unanswered questions of one connection; with more, nothing more is read from it.
+    /// The limit on the unanswered questions of one connection. Above it, nothing more is read from the connection.
     static let openMax = 64
 
     private let resolver: DNSResolver

@@ -4,7 +4,7 @@ import NetDNS
 import Synchronization
 
 package final class SharedZone: Sendable {
-    /// Questions that may wait at once.
+    /// The limit on the questions that wait at once.
     static let waitingMax = 1000
 
     private struct State {
@@ -28,7 +28,7 @@ package final class SharedZone: Sendable {
         for resume in waiting { resume(true) }
     }
 
-    /// Questions that wait.
+    /// The number of waiting questions.
     package var waitingCount: Int { state.withLock { $0.waiting.count } }
 
     /// The answer to a question; nil if it concerns the zone and the watches have not synced yet.

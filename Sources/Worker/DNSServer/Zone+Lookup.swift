@@ -79,13 +79,13 @@ extension Zone {
         return found.isEmpty ? nil : Self.unique(found.map { Self.data($0.endpoint.address) })
     }
 
-    /// `_tcp.web.default.svc` exists when names below it do.
+    /// Whether a name such as `_tcp.web.default.svc` exists, which it does if names below it do.
     private func hasPorts(_ label: String, _ service: ServiceRecord) -> Bool {
         let ports = service.isHeadless ? endpoints(of: service).flatMap(\.ports) : service.ports
         return ports.contains { !$0.name.isEmpty && "_\($0.proto)" == label }
     }
 
-    /// `_http._tcp.web.default.svc`.
+    /// The records of a name such as `_http._tcp.web.default.svc`.
     private func portRecords(
         _ port: String, _ proto: String, of service: ServiceRecord, _ type: UInt16
     ) -> [DNSData]? {
@@ -93,7 +93,7 @@ extension Zone {
         return records(of: service, type) { "_\($0.name)" == port && "_\($0.proto)" == proto }
     }
 
-    /// `10-244-1-5.default.pod`.
+    /// The records of a name such as `10-244-1-5.default.pod`.
     private func lookupPod(_ labels: [String]) -> [DNSData]? {
         guard labels.count > 1 else { return [] }
         guard labels.count == 2 else { return nil }

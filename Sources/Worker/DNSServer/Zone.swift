@@ -14,7 +14,7 @@ package enum ZoneAnswer: Hashable, Sendable {
 
 package struct Zone: Sendable {
     package static let secondsToLive: UInt32 = 5
-    /// Services that may be aliases of each other in a row.
+    /// The maximum length of a chain of Services that are aliases of each other.
     static let aliasesMax = 8
 
     let origin: DNSName
@@ -31,14 +31,14 @@ package struct Zone: Sendable {
     private struct ReverseName: Hashable, Comparable {
         var service: String
         var hostname: String
-        /// `hostname` is the pod's own, not derived from its address.
+        /// Whether `hostname` is the pod's own, and not derived from its address.
         var isGiven: Bool
         static func < (left: Self, right: Self) -> Bool {
             (left.service, left.hostname) < (right.service, right.hostname)
         }
     }
 
-    /// `domain` such as "cluster.local"; nil when it is no domain name.
+    /// An empty zone for a domain such as "cluster.local"; nil if that is not a valid name.
     package init?(domain: String, servers: [String] = []) {
         guard let origin = DNSName(domain) else { return nil }
         self.origin = origin

@@ -61,7 +61,7 @@ package enum CNIConfiguration {
         }
     }
 
-    /// Members that only `present` has stay.
+    /// Merges `new` into `present` recursively. Members that only `present` has stay.
     private static func updated(_ present: JSON, by new: JSON) -> JSON {
         guard let members = new.object?.members, present.object != nil else { return new }
         var merged = present

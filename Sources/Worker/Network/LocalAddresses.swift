@@ -18,7 +18,7 @@ package enum LocalAddresses {
         }
     }
 
-    /// Addresses that are not there are left out.
+    /// Removes addresses from the loopback device. Missing ones are ignored.
     package static func remove(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
@@ -32,8 +32,8 @@ package enum LocalAddresses {
         Set(try Links().places().map(\.address))
     }
 
-    /// `given`, and for each family that it lacks the address by which the node is known: a lasting one of the same
-    /// device. A family without such an address stays out.
+    /// The given addresses plus, for each missing family, a permanent address of the same device. A family without such
+    /// an address is left out.
     package static func complete(
         _ given: [IPAddress], families: [IPFamily]
     ) throws(NetlinkError) -> [IPAddress] {

@@ -26,7 +26,7 @@ package final class Overlay {
     /// The bytes that the tunnel puts before a pod's frame without its own Ethernet header: headers of IP, UDP and
     /// VXLAN, and the inner Ethernet header.
     static func overheadBytes(_ family: IPFamily) -> UInt32 { family == .v4 ? 50 : 70 }
-    /// No link of the family carries less: the kernel switches IPv6 off below its minimum.
+    /// The lowest MTU that these families allow. The kernel switches IPv6 off below its minimum.
     static func leastMTU(_ families: [IPFamily]) -> UInt32 { families.contains(.v6) ? 1280 : 68 }
 
     /// Marks our routes over a device that others use too, so that a restarted worker finds them.
@@ -39,7 +39,7 @@ package final class Overlay {
     package private(set) var devices: [IPFamily: UInt32] = [:]
     /// The number of the packets that this node's tunnel takes; nil without one.
     package private(set) var tunnelNumber: UInt32?
-    /// Another program's device that has the usual number.
+    /// The name of another program's device that uses the default tunnel number, if any.
     package private(set) var rival: String?
     /// The peers whose routes are installed; nil until the first `reconcile`, when routes of an earlier run may still
     /// exist.
@@ -52,9 +52,8 @@ package final class Overlay {
     /// The family of the addresses between which the tunnel runs.
     private var outer: IPFamily { me.addresses[0].family }
 
-    /// Makes the device for this node, or keeps the one that is there when it is the same. Routes stay as they are:
-    /// other nodes are reached through them until `reconcile` knows better. `number`: the tunnel's, if an operator
-    /// chose one.
+    /// Creates the device for this node, or keeps an existing one with the same settings. Routes stay, so that other
+    /// nodes remain reachable until `reconcile` updates them. `number` is the tunnel's, if an operator chose one.
     package init(me: OverlayPeer, backend: OverlayBackend, number: UInt32? = nil) throws(NetlinkError) {
         self.me = me
         self.backend = backend

@@ -15,7 +15,8 @@ package struct OverlayPeer: Hashable, Sendable {
     /// The number (VNI) of the tunnel's packets that the node takes.
     package var tunnelNumber = Self.usualTunnelNumber
 
-    /// That of nodes whose Node names none: all of earlier releases, and those where no other program's device has it.
+    /// The default tunnel number, for Nodes that name none: those of earlier releases, and those where no other
+    /// program's device uses it.
     package static let usualTunnelNumber: UInt32 = 1
     /// The annotation of a Node that takes packets with another number.
     package static let tunnelAnnotation = "tern.dev/tunnel-number"
@@ -46,7 +47,7 @@ package struct OverlayPeer: Hashable, Sendable {
         UInt32(text).flatMap { (1..<1 << 24).contains($0) ? $0 : nil }
     }
 
-    /// Locally administered, unique by pod network.
+    /// The tunnel's MAC address: locally administered, and derived from the pod range.
     package var mac: [UInt8] {
         let main = podNetworks[0]
         return [0x02, main.family == .v4 ? 0x74 : 0x76] + main.shortName

@@ -28,7 +28,7 @@ package struct HostPortRule: Hashable, Sendable {
 
     package var family: IPFamily { podAddress.family }
 
-    /// Programs of the node may reach it through 127.0.0.1. The kernel has no such way for ::1.
+    /// Whether programs on the node may reach the port through 127.0.0.1. The kernel offers no such way for ::1.
     package var isOnLoopback: Bool {
         family == .v4 && hostAddress.map { IPFamily.v4.loopback.contains($0) } ?? true
     }

@@ -40,7 +40,7 @@ package struct ServicePort: Hashable, Sendable {
 package struct ProxyService: Hashable, Sendable {
     package var namespace: String
     package var name: String
-    /// RFC 3339; the older of two services keeps an address that both ask for.
+    /// The creation time in RFC 3339. The older of two Services keeps an address that both ask for.
     package var created: String
     package var clusterAddress: IPAddress
     package var externalAddresses: [IPAddress]

@@ -168,8 +168,8 @@ package struct ServiceRules: Hashable, Sendable {
         }
     }
 
-    /// Policy `Local` keeps the client's address and this node's endpoints. Pods and the node itself are clients inside
-    /// the cluster: they get any endpoint, as if their packets went out to the balancer and came back.
+    /// The rules for external traffic. The policy `Local` keeps the client's address and uses this node's endpoints.
+    /// Pods and the node itself get any endpoint, as if their packets had gone out to the load balancer and come back.
     private func externalRules(
         _ service: ProxyService, _ choice: EndpointChoice, _ cluster: String, _ local: String, _ place: ProxyPlace
     ) -> [ServiceRule] {

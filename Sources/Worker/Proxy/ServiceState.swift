@@ -15,7 +15,7 @@ package struct ServiceState: Sendable {
 
     package init() {}
 
-    /// `service` is nil when it is gone or none of ours.
+    /// Sets a Service. `service` is nil if it was deleted or this proxy does not handle it.
     package mutating func set(_ service: ProxyService?, key: String) {
         guard services[key] != service else { return }
         services[key] = service

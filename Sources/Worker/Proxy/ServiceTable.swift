@@ -69,12 +69,12 @@ package struct ServiceTable: Sendable {
             .compare(RuleExpression.ofHost(0), isEqual: false)
         ]
     }
-    /// `address . protocol . port` of the destination.
+    /// Loads the destination as the key `address . protocol . port`.
     static let service: [RuleExpression] = [
         .load(.destination), .loadProtocol(.behind(addresses: 1)),
         .load(.destinationPort, .behind(addresses: 1, words: 1))
     ]
-    /// `protocol . port`.
+    /// Loads the destination as the key `protocol . port`.
     static let port: [RuleExpression] = [.loadProtocol(), .load(.destinationPort, .behind(words: 1))]
 
     /// Packets to loopback and link-local addresses, and to addresses that the node answers itself, leave the chain

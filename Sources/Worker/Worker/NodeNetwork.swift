@@ -54,7 +54,7 @@ package struct NodeNetwork: Hashable, Sendable {
         nodeAddresses = try LocalAddresses.complete(nodeAddresses, families: families)
     }
 
-    /// Families of the cluster in which the node has no address. Its pods have.
+    /// The cluster's IP families in which the node has no address, although its pods do.
     package var lackingFamilies: [IPFamily] {
         families.filter { family in !nodeAddresses.contains { $0.family == family } }
     }

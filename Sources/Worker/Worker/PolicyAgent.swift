@@ -11,7 +11,8 @@ package final class PolicyAgent: Sendable {
     static let retryAfter: Duration = .seconds(1)
 
     private let firewall: Informer<PodFirewall>
-    /// Masters of earlier releases do not let nodes read these: then only pods that the firewall names are restricted.
+    /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; then only the pods that the
+    /// firewall names are restricted.
     private let isolations: Informer<PodIsolation>
     private let pods = Mutex(NodeFirewall())
     private let mustRepair = Mutex(false)
@@ -100,7 +101,7 @@ private actor PolicyTable {
 
     init(_ load: @escaping @Sendable (PodFirewall) throws -> Void) { self.load = load }
 
-    /// Another program may have changed it.
+    /// Forgets the applied table, because another program may have changed it.
     func forget() { applied = nil }
 
     func apply(_ newest: @Sendable () -> PodFirewall) throws {

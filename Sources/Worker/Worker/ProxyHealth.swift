@@ -117,7 +117,7 @@ final class HealthCheckPorts: Sendable {
         }
     }
 
-    /// 200 while the node has a ready endpoint and the proxy works, else 503.
+    /// The response to a health check: 200 while the node has a ready endpoint and the proxy works, else 503.
     static func answer(_ health: ServiceHealth, isProxyHealthy: Bool) -> (status: Int, body: String) {
         let body = """
             {

@@ -41,7 +41,7 @@ struct WatchedNode: Equatable {
     static let exclusion = "node.kubernetes.io/exclude-from-external-load-balancers"
     var zone: String
     var isEligible: Bool
-    /// Addresses of load balancers never lead to the node.
+    /// Whether the node is excluded from announcing load balancer addresses.
     var isExcluded: Bool
     /// A drained or cordoned node leaves these addresses to others.
     var isUnschedulable: Bool

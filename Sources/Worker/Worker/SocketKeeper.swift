@@ -19,10 +19,10 @@ package struct ListeningPlace: Hashable, Sendable {
 }
 
 package struct SocketKeeper: Sendable {
-    /// Descriptors that a holder is asked for at most.
+    /// The maximum number of descriptors that are taken from a holder.
     private static let socketsMax = 64
     private static let backlog: Int32 = 1024
-    /// Room for some thousand queries.
+    /// The size of the receive buffer, enough for a few thousand queries.
     private static let bufferBytes: Int32 = 4 << 20
     /// How long a holder that was killed may take to end.
     private static let endMilliseconds = 2000

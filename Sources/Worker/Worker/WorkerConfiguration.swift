@@ -21,7 +21,7 @@ package struct WorkerConfiguration: Sendable {
     package var files: NodeFiles
     /// The commit that this program reports; nil: unknown.
     package var build: ProgramBuild?
-    /// Replace certificates before they end.
+    /// Whether certificates are renewed before they expire.
     package var rotatesCertificates = true
     package var clusterDomain = "cluster.local"
     /// Kernel parameters beside the safe ones that pods may set.
@@ -29,13 +29,15 @@ package struct WorkerConfiguration: Sendable {
     package var overlay = OverlayBackend.vxlan
     /// The number of this node's tunnel (VNI), if its operator chose one.
     package var tunnelNumber: UInt32?
-    /// Enforce NetworkPolicies. Otherwise another program does.
+    /// Whether this worker enforces NetworkPolicies. Otherwise another program does.
     package var hasPolicies = true
-    /// Answer for Services. Otherwise another program does, and only those of the masters and of DNS are this node's.
+    /// Whether this worker proxies Services. Otherwise another program does, and the worker serves only those of the
+    /// masters and of DNS.
     package var hasProxy = true
     /// Machines beside the nodes that may send into the tunnel: routers that translate nodes' addresses.
     package var tunnelSources: [CIDR] = []
-    /// Answer by ARP and neighbour discovery for addresses that the masters gave to load balancers.
+    /// Whether this worker answers ARP and neighbour discovery for the addresses that the masters gave to load
+    /// balancers.
     package var announcesAddresses = true
     /// The endpoint of an external runtime; nil if the worker runs its own containerd.
     package var runtimeEndpoint: String?
@@ -57,7 +59,7 @@ package struct WorkerConfiguration: Sendable {
     /// Where spans of pods' starts are sent; nil: nowhere.
     package var tracing: TracerSettings?
     package var evictionThresholds = EvictionThresholds()
-    /// How much of the machine pods, their logs and images may use.
+    /// The limits on how much of the machine may be used by pods, their logs and images.
     package var limits = NodeLimits()
     package static let podsMax = NodePods.podsMax
     package var cloud = CloudPlace()
@@ -69,7 +71,7 @@ package struct WorkerConfiguration: Sendable {
     package var machineSettings = MachineSettings.Rule.set
     /// A folder with manifests of static pods, or one manifest.
     package var manifestPath: String?
-    /// Answers with manifests of static pods.
+    /// A URL that serves manifests of static pods.
     package private(set) var manifestURL: String?
     /// Taints with which a new node begins.
     package private(set) var taints: [(key: String, value: String, effect: String)] = []
@@ -92,7 +94,7 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var shutdown: ShutdownPlan?
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""
-    /// Make the machine's firewall pass pods' packets. Otherwise the worker only logs the commands for it.
+    /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
     /// The last lines of this process's log.
     package var log = LogBook()

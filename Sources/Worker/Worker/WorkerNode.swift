@@ -302,7 +302,7 @@ package final class WorkerNode: Sendable {
         services.repair()
     }
 
-    /// Their ports stay free for another program that answers for Services.
+    /// Starts the proxy's health servers. If another program proxies Services, their ports stay free for it.
     private func startProxyHealth() async -> [HTTPServer] {
         guard configuration.hasProxy else { return [] }
         let places = [
@@ -316,7 +316,7 @@ package final class WorkerNode: Sendable {
         return servers
     }
 
-    /// `/healthz`, `/livez` and `/proxyMode` as kube-proxy has them. A port that is taken is reported, and the worker
+    /// Serves `/healthz`, `/livez` and `/proxyMode` as kube-proxy does. If the port is in use, the worker logs that and
     /// continues.
     private func startProxyHealth(_ host: String, _ port: Int) async -> HTTPServer? {
         let (services, started, isOwn) = (services, wallMilliseconds(), port == configuration.proxyStatusPort)

@@ -57,7 +57,7 @@ struct UserCluster: Sendable {
     let http: HTTPClient
     let namespace: String
     private let endpoint: HTTPEndpoint
-    /// Stands before every path, where the API is behind a gateway.
+    /// The prefix of every path, if the API is behind a gateway.
     private let prefix: String
 
     init(_ context: UserContext) throws {

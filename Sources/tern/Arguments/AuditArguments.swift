@@ -64,7 +64,7 @@ struct AuditArguments: ParsableArguments {
         _ = try Self.seconds(auditWebhookInitialBackoff, "--audit-webhook-initial-backoff")
     }
 
-    /// Settings that are there and record nothing.
+    /// The warnings about audit settings that record nothing.
     var warnings: [String] {
         let hasBackend = auditLogPath != nil || auditWebhookConfigFile != nil
         if auditPolicyFile != nil && !hasBackend {

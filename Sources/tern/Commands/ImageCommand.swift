@@ -131,7 +131,7 @@ struct HostImages {
         ImageNames.plain(try run(["list", "-q"]))
     }
 
-    /// `ctr images` on the host; the worker must run.
+    /// Runs `ctr images` on the host, whose worker must be running.
     @discardableResult
     func run(_ arguments: [String]) throws -> String {
         guard let pid = HostProcess(layout: layout, host: host).initPid else {

@@ -18,7 +18,7 @@ struct LogArguments: ParsableArguments {
     @Option(help: "trace, debug, info, notice, warning, error, critical.")
     var logLevel = "info"
 
-    /// `book` keeps the last lines.
+    /// A logger at the chosen level. `book`, if given, keeps the last lines.
     func logger(_ label: String, book: LogBook? = nil) throws -> Logger {
         guard let level = Logger.Level(rawValue: logLevel) else {
             throw ValidationError("no such log level: \(logLevel)")
@@ -175,7 +175,8 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
-    /// Half of the CPUs serve connections: the store and the plans of writes have threads of their own.
+    /// The number of threads that serve connections: half of the CPUs, since the store and write planning have threads
+    /// of their own.
     private static var threadCount: Int { min(max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2), 16) }
 
     private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {

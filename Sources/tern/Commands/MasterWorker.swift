@@ -7,7 +7,7 @@ import Operations
 import Worker
 
 struct MasterWorker {
-    /// Pods that do not tolerate masters stay away.
+    /// The taint that keeps pods off masters unless they tolerate it.
     static let taint = "node-role.kubernetes.io/control-plane=:NoSchedule"
     private let process: KeptProcess
 

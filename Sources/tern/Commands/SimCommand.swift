@@ -34,7 +34,7 @@ struct SimCommand: ParsableCommand {
         throw ExitCode.failure
     }
 
-    /// That simulation replaces the clocks and threads of its process, so it is a program of its own.
+    /// Runs the cluster simulation. It replaces the clocks and threads of its process, so it is a separate program.
     private func simulateCluster() throws {
         let program = Files.parent(of: Files.readLink("/proc/self/exe") ?? "") + "/tern-sim"
         let arguments = [program, "--seed", "\(seed)", "--count", "\(count)"]

@@ -60,7 +60,7 @@ struct UpgradeCommand: ParsableCommand {
             if !plan.problems.isEmpty { throw ExitCode(1) }
         }
 
-        /// Kubelets that are asked for their commit at the same time.
+        /// The maximum number of kubelets that are asked for their commit concurrently.
         private static let requestsMax = 16
 
         /// A Node has only the version. The commit comes from the kubelet's metrics, which cannot be stale after a

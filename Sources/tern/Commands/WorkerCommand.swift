@@ -260,7 +260,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
     }
 
-    /// CPUs, pulls and the machine's shutdown.
+    /// Applies the flags for CPUs, image pulls and the machine's shutdown.
     private func setLimits(of configuration: inout WorkerConfiguration) throws {
         try topology.set(&configuration)
         try node.set(&configuration, isAddressChosen: nodeIp != nil)

@@ -11,8 +11,8 @@ struct Cluster {
     /// The program that the hosts and the gateway run.
     var binary = executablePath()
 
-    /// Two commands that make the cluster at the same time would disturb each other. Held until the descriptor is
-    /// closed.
+    /// Takes a lock until the returned descriptor is closed, so that two commands do not create the cluster at the same
+    /// time.
     func lock() throws -> Int32 {
         try Files.makeDirectory(layout.root)
         let file = "\(layout.root)/lock"
@@ -25,7 +25,7 @@ struct Cluster {
         return descriptor
     }
 
-    /// Everything up to the point where hosts run; returns the local port.
+    /// Sets up the cluster until its hosts run, and returns the local port.
     func up(_ report: (String) -> Void) throws -> Int {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
@@ -148,8 +148,8 @@ struct Cluster {
         "--eviction-hard", "memory.available<100Mi,nodefs.available<1%,imagefs.available<1%"
     ]
 
-    /// Containerd's pulls leave through the gateway's proxy; cluster traffic does not. `TERN_HOST_VARIABLES` has
-    /// further variables for the hosts, as `NAME=value` between spaces.
+    /// The hosts' environment. containerd's pulls go through the gateway's proxy; cluster traffic does not.
+    /// `TERN_HOST_VARIABLES` adds variables, as `NAME=value` separated by spaces.
     private func environment() -> [String: String] {
         let proxy = "http://\(layout.gatewayAddress.bracketed):\(layout.proxyPort)"
         var variables = ["TERN_EGRESS_PROXY": proxy, "TERN_EGRESS_DIRECT": layout.addresses.direct]

@@ -17,7 +17,7 @@ enum ClusterImages {
         "vi", "wc", "wget", "which", "whoami", "xargs", "yes"
     ]
 
-    /// Name of the archive's file and the image.
+    /// The images, each with the name of its archive file.
     static func all(busybox: [UInt8], wget: ProgramFiles?) -> [(file: String, image: ImageArchive)] {
         [
             ("web-1.tar", web(busybox, version: "1")),

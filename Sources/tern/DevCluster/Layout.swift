@@ -43,7 +43,7 @@ struct Layout {
     /// Whether masters also run a worker, according to the last `tern up`.
     var hasMasterWorkers: Bool { Files.exists(masterWorkersFile) }
     var masterWorkersFile: String { "\(root)/master-workers" }
-    /// Containers have the seccomp profile and the limit of processes with which new clusters begin.
+    /// Whether containers get the seccomp profile and the process limit that are the defaults of new clusters.
     var limitsPods: Bool { Files.exists(podLimitsFile) }
     var podLimitsFile: String { "\(root)/pod-limits" }
     /// Extra flags for `tern worker`, from the last `tern up`.
@@ -55,7 +55,7 @@ struct Layout {
     func host(_ name: String) -> Host? { hosts.first { $0.name == name } }
 
     private static func familiesFile(_ clone: String) -> String { "\(clone)/.tern/ip-families" }
-    /// Has the cluster's address families.
+    /// The file that records the cluster's address families.
     var familiesFile: String { Self.familiesFile(clone) }
     /// The gateway's addresses inside the switch.
     var gatewayAddresses: [String] { addresses.hosts(1) }
@@ -87,7 +87,7 @@ struct Layout {
     func namespacePath(_ name: String) -> String { "/run/netns/\(name)" }
     func cgroup(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
 
-    /// `m1=https://10.89.0.11:2380,...`
+    /// The value of `--initial-cluster`: `m1=https://10.89.0.11:2380,...`.
     var initialCluster: String {
         masters.map { "\($0.name)=https://\($0.address.bracketed):\(peerPort)" }.joined(separator: ",")
     }

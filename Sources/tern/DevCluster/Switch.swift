@@ -47,7 +47,7 @@ struct Switch {
         if host.role == .worker { releaseLoadBalancers(host) }
     }
 
-    /// Duplicate address detection would keep the hosts from binding their IPv6 addresses for a second.
+    /// Adds addresses to a link, without duplicate address detection, which would delay the IPv6 ones for a second.
     private func address(_ addresses: [String], _ link: String, in namespace: String) throws {
         for address in addresses {
             let prefix = ClusterAddresses.prefix(of: address)
@@ -57,7 +57,8 @@ struct Switch {
         }
     }
 
-    /// Earlier releases made workers answer through routes; now they announce the addresses themselves.
+    /// Removes the local routes for load balancer addresses that earlier releases set. Workers now announce the
+    /// addresses themselves.
     private func releaseLoadBalancers(_ host: Host) {
         for range in layout.loadBalancerRanges {
             attempt(["ip", "-n", layout.namespace(host), "route", "del", "local", range, "dev", "lo"])

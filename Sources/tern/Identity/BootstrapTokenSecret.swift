@@ -6,7 +6,7 @@ enum BootstrapTokenSecret {
     static let type = "bootstrap.kubernetes.io/token"
     private static let letters = Array("abcdefghijklmnopqrstuvwxyz0123456789")
 
-    /// `abcdef.0123456789abcdef`.
+    /// A random token of the form `abcdef.0123456789abcdef`.
     static func random(using generator: inout some RandomNumberGenerator) -> String {
         func word(_ count: Int) -> String {
             String((0..<count).map { _ in letters[Int.random(in: letters.indices, using: &generator)] })

@@ -50,7 +50,7 @@ extension EndpointArguments {
 }
 
 extension ClusterAccess.Access {
-    /// More than the time after which a silent node is not Ready any more.
+    /// A wait that exceeds the time after which a silent node stops being Ready.
     private static let silenceSecondsMax = 15
 
     func settings() async throws -> ClusterSettings {

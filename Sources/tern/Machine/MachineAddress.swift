@@ -28,8 +28,8 @@ enum MachineAddress {
         return try NodeName.ofMachine(text)
     }
 
-    /// `given`, when it is an address; else the one that leads to `other`, or one of `family`. Those in the ranges
-    /// `inside` are for the machine's own pods and Services.
+    /// The given address or, without one, this machine's address that leads to `other` or is of `family`. Addresses in
+    /// the ranges `inside` are skipped, because they belong to pods and Services.
     static func resolve(
         _ given: String?, towards other: String? = nil, family: IPFamily = .v4, outside inside: [CIDR] = []
     ) throws -> String {

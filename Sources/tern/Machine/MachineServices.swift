@@ -70,7 +70,7 @@ struct MachineServices: ParsableArguments {
         return true
     }
 
-    /// `active`, `activating`, `inactive`, `failed` ...
+    /// The service's state in systemd: `active`, `activating`, `inactive`, `failed` and so on.
     func state(_ role: ServiceFlags.Role) throws -> String {
         try Subprocess.attempt(["systemctl", "is-active", Self.unit(role)]).output.filter { !$0.isWhitespace }
     }

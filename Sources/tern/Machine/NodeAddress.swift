@@ -12,7 +12,7 @@ struct NodeAddress {
     private static let period: Duration = .seconds(3)
     /// After this many checks (one minute), an address in another subnet is accepted.
     private static let looksMax = 20
-    /// Has the last address, for a machine whose network is not there yet.
+    /// The file that stores the last address, for a machine whose network is not up yet.
     let file: String
     let master: Backend?
     /// The node's own addresses for pods and Services.

@@ -9,7 +9,7 @@ import Operations
 struct PastKeys {
     private var rings: [KeyRing] = []
 
-    /// Files that are missing are left out.
+    /// Reads encryption configurations. Missing files are skipped.
     init(_ files: [String?]) throws {
         for file in files.compactMap({ $0 }) where PrivateFile.exists(file) {
             let text = Array(try PrivateFile.read(file).utf8)

@@ -15,7 +15,7 @@ enum ServiceNotice {
         return name
     }()
 
-    /// Call it before other programs are started.
+    /// Reads and removes the variable. Call it before other programs are started.
     static func prepare() { _ = socketName }
 
     /// Reports readiness. A service that only waits for other machines counts as ready, so that starting machines one

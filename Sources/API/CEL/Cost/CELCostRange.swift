@@ -24,7 +24,7 @@ package struct CELCostRange: Sendable, Hashable {
         return isOver ? .max : product
     }
 
-    /// Rounded up.
+    /// The product, rounded up; it saturates instead of overflowing.
     private static func product(_ a: UInt64, _ factor: Double) -> UInt64 {
         let product = (Double(a) * factor).rounded(.up)
         return product < 0x1p64 ? UInt64(product) : .max

@@ -59,7 +59,7 @@ enum Access {
         return CELFailure("no such key: \(key.plainText)")
     }
 
-    /// `key in map`.
+    /// Evaluates `key in map`.
     static func has(_ key: CELValue, _ map: CELMap, _ frame: inout Frame) throws(CELFailure) -> Bool {
         if case .entries(let entries) = map { return CELKey(key).map(entries.has) ?? false }
         return try element(key, of: .map(map), &frame) != nil

@@ -21,7 +21,7 @@ extension Planner {
         return library(function, plans, expression.overloads)
     }
 
-    /// Either side may fail or have a wrong type if the other one decides the result.
+    /// Plans `&&` or `||`. Either side may fail or have a wrong type if the other one decides the result.
     private mutating func logic(_ arguments: [Expression], isAnd: Bool) -> Plan {
         let left = plan(arguments[0]).run
         let right = plan(arguments[1]).run
@@ -51,7 +51,7 @@ extension Planner {
         return Plan(run, bare: run)
     }
 
-    /// `a.or(b)`, `a.orValue(b)`: the other side runs only if it is needed.
+    /// Plans `a.or(b)` or `a.orValue(b)`. `b` is evaluated only if it is needed.
     private mutating func alternative(_ target: Expression, _ argument: Expression, isValue: Bool) -> Plan {
         let (first, second) = (plan(target).run, plan(argument).run)
         return Plan { frame in

@@ -282,7 +282,7 @@ extension Planner {
         return isOptional ? .optional(value) : value
     }
 
-    /// `has(a.b.c)`: only the last name may be missing.
+    /// Plans `has(a.b.c)`, in which only the last name may be missing.
     private func presence(_ field: String, _ base: @escaping Step, _ links: [Link]) -> Plan {
         let follow = links.isEmpty ? base : Self.follow(base, links)
         return Plan { frame in

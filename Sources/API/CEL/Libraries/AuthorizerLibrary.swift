@@ -91,7 +91,7 @@ enum AuthorizerLibrary {
         return text
     }
 
-    /// `resourceCheck.namespace('a')`.
+    /// An overload that sets one attribute of a resource check, such as `resourceCheck.namespace('a')`.
     private static func detail(
         _ function: String, _ id: String, price: Price = .unit, _ change: @escaping Change
     ) -> Overload {

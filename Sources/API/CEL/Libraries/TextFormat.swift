@@ -110,7 +110,7 @@ enum TextFormat {
         throw refused("\(clause) clause can only be used on doubles", value)
     }
 
-    /// `1234567.5` as `1,234,567.5`.
+    /// Inserts thousands separators: `1234567.5` becomes `1,234,567.5`.
     private static func grouped(_ text: String) -> String {
         let special = ["NaN": "NaN", "+Inf": "\u{221E}", "-Inf": "-\u{221E}"]
         if let known = special[text] { return known }
@@ -196,7 +196,7 @@ enum TextFormat {
             + "}"
     }
 
-    /// Inside lists and maps, values have the form of literals.
+    /// Formats a value as a literal, the form that it has inside lists and maps.
     private static func literal(_ value: CELValue) throws(CELFailure) -> String {
         switch value {
         case .string, .bytes:

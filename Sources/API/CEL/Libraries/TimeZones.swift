@@ -15,7 +15,7 @@ enum TimeZones {
         return try rules(name).offset(at: seconds)
     }
 
-    /// `-08:00`, `02:00`.
+    /// Parses a fixed offset such as `-08:00` or `02:00`.
     private static func fixed(_ text: String) throws(CELFailure) -> Int64 {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         for part in parts where Int64(part) == nil {

@@ -89,7 +89,7 @@ package struct SemanticVersion: Sendable, Hashable {
         try self.init(parts.joined(separator: "."))
     }
 
-    /// Negative, 0 or positive. Build metadata is ignored.
+    /// Compares two versions and returns a negative number, 0 or a positive one. Build metadata is ignored.
     func order(_ other: SemanticVersion) -> Int {
         for (left, right) in [(major, other.major), (minor, other.minor), (patch, other.patch)] where left != right {
             return left < right ? -1 : 1

@@ -23,7 +23,7 @@ struct Pattern: Sendable {
 
     let instructions: [Instruction]
     let sets: [ScalarSet]
-    /// Matches begin at the start of the text only.
+    /// Whether matches can begin only at the start of the text.
     private let isAnchored: Bool
 
     init(_ text: String) throws(CELFailure) {

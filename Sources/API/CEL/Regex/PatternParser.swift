@@ -236,7 +236,8 @@ extension PatternParser {
         return literal(scalar)
     }
 
-    /// `\d`, `\pL`, `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are refused.
+    /// Parses a class such as `\d`, `\pL` or `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are
+    /// refused.
     private mutating func namedSet() throws(CELFailure) -> ScalarSet? {
         guard at + 1 < text.count, text[at] == "\\" else { return nil }
         let letter = text[at + 1]

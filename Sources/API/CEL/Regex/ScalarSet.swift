@@ -23,7 +23,7 @@ struct ScalarSet: Sendable {
     mutating func add(_ set: ScalarSet) { others.append(set) }
     mutating func add(category: String, isNegated: Bool) { categories.append((category, isNegated)) }
 
-    /// Call this when the set is complete.
+    /// Builds the ASCII table. Call it when the set is complete.
     mutating func prepare() {
         ascii = (0, 0)
         for value in UInt32(0)..<128 {

@@ -43,7 +43,7 @@ private struct Expansion {
         return Expression(.fold(fold), at: offset)
     }
 
-    /// `filter ? step : accumulator`.
+    /// Builds `filter ? step : accumulator`, or just `step` without a filter.
     func only(_ filter: Expression?, _ step: Expression) -> Expression {
         filter.map { call(Operator.conditional, $0, step, result) } ?? step
     }

@@ -4,9 +4,9 @@
 struct Parser {
     /// Extensions of the standard syntax.
     struct Options: Sendable {
-        /// `cel.bind(x, value, expression)`.
+        /// Whether `cel.bind(x, value, expression)` is allowed.
         var hasBindings = false
-        /// `` a.`b-c` ``.
+        /// Whether names in backquotes are allowed: `` a.`b-c` ``.
         var hasEscapedNames = false
     }
 
@@ -172,7 +172,7 @@ extension Parser {
         try node(.call(function, target: nil, arguments: arguments), at: token.range.lowerBound)
     }
 
-    /// `a || b || c`, and within it `a && b && c`.
+    /// Parses `a || b || c` or `a && b && c`, depending on `symbol`.
     private mutating func logic(_ symbol: Symbol) throws(Stop) -> Expression {
         var terms = [symbol == .or ? try logic(.and) : try binary(0)]
         var operators: [Int] = []

@@ -20,7 +20,7 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
         self.kind = kind
     }
 
-    /// Closures throw any error; in this module all are failures.
+    /// Recovers the failure from an untyped error that a closure threw.
     init(_ error: any Error) { self = error as? CELFailure ?? CELFailure("\(error)") }
 
     package var description: String { message }
@@ -41,9 +41,9 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 /// One mistake in a text.
 package struct CELIssue: Sendable, Hashable {
     package let message: String
-    /// Counts from 1.
+    /// The line, counted from 1.
     package let line: Int
-    /// Counts characters from 1; 0 where the issue has no place.
+    /// The column in characters, counted from 1; 0 if the issue has no position.
     package let column: Int
 }
 

@@ -3,7 +3,7 @@
 import API
 
 extension CELSchema {
-    /// `request`.
+    /// The schema of the variable `request`.
     package static let admissionRequest: CELSchema = {
         let kind = fields("kubernetes.GroupVersionKind", ["group", "version", "kind"])
         let resource = fields("kubernetes.GroupVersionResource", ["group", "version", "resource"])
@@ -25,7 +25,7 @@ extension CELSchema {
             ])
     }()
 
-    /// `namespaceObject`.
+    /// The schema of the variable `namespaceObject`.
     package static let namespace: CELSchema = {
         let condition = object(
             "kubernetes.NamespaceCondition",

@@ -83,8 +83,8 @@ enum Arithmetic {
 }
 
 extension CELList {
-    /// `a + b`. Sets and lists with keys are merged as by server-side apply: an element replaces the one with the same
-    /// key.
+    /// Evaluates `a + b`. Sets and keyed lists are merged as by server-side apply: an element replaces the one with the
+    /// same key.
     func joined(_ other: CELList) throws(CELFailure) -> CELList {
         if case .data(let elements, let schema) = self, case .list(_, let identity) = schema.shape, identity != .ordered
         {

@@ -10,7 +10,7 @@ package struct CELDuration: Sendable, Hashable {
         ("m", 60_000_000_000), ("h", 3_600_000_000_000)
     ]
 
-    /// Go's notation: signed numbers with fractions and units; nil for anything else and beyond 292 years.
+    /// Parses Go's notation, signed numbers with fractions and units; nil for anything else and beyond 292 years.
     package init?(_ text: String) {
         var rest = Array(text.utf8)[...]
         var isNegative = false
@@ -55,7 +55,7 @@ package struct CELDuration: Sendable, Hashable {
         return value
     }
 
-    /// Further forms in fields with format `duration`: `3 days`, `2w`.
+    /// Also parses the extra forms that fields with the format `duration` allow: `3 days`, `2w`.
     init?(lenient text: String) {
         if let duration = CELDuration(text) {
             self = duration

@@ -5,7 +5,7 @@ import API
 package struct CELTimestamp: Sendable {
     package let seconds: Int64
     package let nanoseconds: Int32
-    /// East of Greenwich.
+    /// The zone's offset east of UTC.
     private let offsetMinutes: Int16
 
     static let secondsRange: ClosedRange<Int64> = -62_135_596_800...253_402_300_799

@@ -13,7 +13,7 @@ struct StepBudget {
 }
 
 enum Comparison {
-    /// Negative, 0 or positive.
+    /// Compares two values and returns a negative number, 0 or a positive one.
     static func order(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> Int {
         switch (left, right) {
         case (.int(let a), .int(let b)): return order(a, b)

@@ -12,10 +12,10 @@ enum GoNumber {
     /// The shortest text without an exponent.
     static func fixed(_ value: Double) -> String { Decimal(value)?.plain ?? special(value) }
 
-    /// `%.6f`.
+    /// Formats a number like `%f`, with this precision.
     static func fixed(_ value: Double, digits: Int) -> String { print(value, "%.*f", digits) }
 
-    /// `%.6e`.
+    /// Formats a number like `%e`, with this precision.
     static func scientific(_ value: Double, digits: Int) -> String { print(value, "%.*e", digits) }
 
     private static func special(_ value: Double) -> String { value.isNaN ? "NaN" : value < 0 ? "-Inf" : "+Inf" }

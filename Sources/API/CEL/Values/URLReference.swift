@@ -5,7 +5,7 @@ package struct URLReference: Sendable, Hashable {
     private(set) var scheme = ""
     /// `host:port`, decoded.
     private(set) var host = ""
-    /// Encoded.
+    /// The path, percent-encoded.
     private(set) var path = ""
     private(set) var query = ""
     private var opaque = ""

@@ -166,7 +166,7 @@ extension BoltWriter {
         elementsBytes = BoltFormat.pageHeaderBytes
     }
 
-    /// Branch pages over the leaves until one page is left: the root.
+    /// Writes levels of branch pages above the leaves until one page is left, and returns that root.
     private func finishTree() throws -> UInt64 {
         if elementsCount > 0 { try flushLeaf() }
         if children.isEmpty { try writeEmptyLeaf() }

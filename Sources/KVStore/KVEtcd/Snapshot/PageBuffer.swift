@@ -12,7 +12,7 @@ final class PageBuffer {
 
     deinit { memory.deallocate() }
 
-    /// Valid until more is appended.
+    /// The content. The pointer is valid until more is appended.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
 
     /// Keeps the memory.

@@ -23,7 +23,7 @@ package struct SnapshotContents: Sendable {
     package var times: [RevisionTime] = []
     /// SHA-256 of the file.
     package var digest: [UInt8] = []
-    /// Versions of keys and deletions.
+    /// The number of key versions and deletions in the file.
     package var versionCount = 0
     package var bytes = 0
 }
@@ -62,7 +62,7 @@ extension SnapshotContents {
         }
     }
 
-    /// How much of the file is the database.
+    /// Verifies the file's digest, and returns the size of the database without it.
     private static func verify(_ path: String, isChecked: Bool, _ digest: inout [UInt8]) throws -> Int {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw BoltError("\(path): \(String(cString: strerror(errno)))") }

@@ -314,7 +314,7 @@ enum DescriptorBytes {
 
 func bigEndian(_ value: UInt64) -> [UInt8] { withUnsafeBytes(of: value.bigEndian) { Array($0) } }
 
-/// Eight bytes, the highest first; nil for another count.
+/// Decodes eight big-endian bytes; nil for any other length.
 func unsigned(_ bytes: some Collection<UInt8>) -> UInt64? {
     guard bytes.count == 8 else { return nil }
     return bytes.reduce(0) { $0 << 8 | UInt64($1) }

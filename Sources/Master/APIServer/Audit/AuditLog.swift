@@ -18,7 +18,7 @@ struct AuditSubject: Sendable {
 }
 
 final class AuditLog: Sendable {
-    /// Requests that wait for a slow backend before they are carried out.
+    /// The limit on the requests that wait for a slow backend before they are carried out.
     static let waitersMax = 10_000
 
     let policy: AuditPolicy

@@ -28,7 +28,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     private var askedAt: Double?
     private var tokens: Double
     private var tokensAt = 0.0
-    /// Batches leave at once, whatever their size.
+    /// Whether the log is shutting down, so that batches are sent at once, whatever their size.
     private var isEnding = false
 
     /// `deliveriesMax` is the number of batches that may be in flight at once.

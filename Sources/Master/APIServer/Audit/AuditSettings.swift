@@ -42,7 +42,7 @@ package struct AuditDelivery: Sendable, Hashable {
 
     package struct Throttle: Sendable, Hashable {
         package var batchesPerSecond: Double
-        /// Batches that may leave at once after a pause.
+        /// The number of batches that may be sent at once after a pause.
         package var burst: Int
 
         package init(batchesPerSecond: Double = 10, burst: Int = 15) {
@@ -67,7 +67,7 @@ package struct AuditDelivery: Sendable, Hashable {
 
 /// The file of the audit log and its limits.
 package struct AuditFileSettings: Sendable {
-    /// `-` is the standard output.
+    /// The file's path, or `-` for the standard output.
     package var path: String
     /// The age in days at which rotated files are deleted; 0 for no limit.
     package var ageDaysMax = 366

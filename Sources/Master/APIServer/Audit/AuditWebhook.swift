@@ -7,7 +7,7 @@ import NetHTTP
 
 struct AuditWebhook: Sendable {
     static let attemptsMax = 5
-    /// Batches that are sent at a time.
+    /// The maximum number of batches that are sent concurrently.
     static let requestsMax = 16
     private static let answerTime = TimeAmount.seconds(30)
     /// The answer's content is not used.

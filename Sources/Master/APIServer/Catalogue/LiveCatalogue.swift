@@ -158,7 +158,7 @@ extension LiveCatalogue.Making {
         return true
     }
 
-    /// Built-in kinds take precedence: a definition of the same resource is ignored.
+    /// The built-in kinds plus the defined ones. A definition of a built-in resource is ignored.
     fileprivate var schema: SchemaTable {
         let taken = Set(builtIn.resources.map(\.resource.groupResource))
         let defined = definitions.sorted { $0.key < $1.key }.flatMap(\.value.resources)

@@ -27,10 +27,10 @@ struct ConversionReview {
         isList = originals.count > 1
     }
 
-    /// These errors have no reason, as in Kubernetes.
+    /// A conversion error. As in Kubernetes, it has no reason.
     static func refusal(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
 
-    /// `conversion webhook for G/V, Kind=K ...`
+    /// An error that begins `conversion webhook for G/V, Kind=K`.
     func failure(_ what: String) -> StatusError {
         let first = originals.first ?? [:]
         return Self.refusal("conversion webhook for \(first.apiVersion), Kind=\(first.kind) \(what)")

@@ -37,7 +37,7 @@ struct OpenAPISchemas {
         addList(resource)
     }
 
-    /// `<Kind>List`, which the table may not have as a definition of its own.
+    /// Adds the schema `<Kind>List`, which the table may not have as a definition of its own.
     mutating func addList(_ resource: ResourceSchema) {
         guard resource.verbs.contains("list") else { return }
         if let list = schema.type(named: resource.definition + "List") { pending.append(list) }

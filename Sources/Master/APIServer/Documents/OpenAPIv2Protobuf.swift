@@ -58,7 +58,7 @@ enum OpenAPIv2Protobuf {
         return out.bytes
     }
 
-    /// `Any` with the value's YAML, which JSON is.
+    /// Encodes an `Any` message. Its content is YAML, of which JSON is a subset.
     private static func any(_ value: JSON) -> [UInt8] { wrapped(2, value.serialized()) }
 
     private static func extensions(_ tree: JSON, _ number: UInt32, _ out: inout ProtobufWriter) {
@@ -104,7 +104,7 @@ extension OpenAPIv2Protobuf {
         return out.bytes
     }
 
-    /// `ParametersItem` → `Parameter` → the kind of parameter.
+    /// Encodes a parameter in its wrappers: `ParametersItem`, `Parameter` and the kind of parameter.
     private static func parameter(_ tree: JSON) -> [UInt8] {
         switch tree["in"]?.string {
         case "body": wrapped(1, wrapped(1, bodyParameter(tree)))

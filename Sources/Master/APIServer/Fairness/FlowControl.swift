@@ -151,7 +151,7 @@ extension FlowControl {
         }.start()
     }
 
-    /// Changes that arrive together are read at once.
+    /// Schedules a read of the configuration, so that changes that arrive together are read once.
     private func readSoon(_ objects: ResourceStore, on eventLoop: any EventLoop) {
         guard !isReading.exchange(true, ordering: .relaxed) else { return }
         eventLoop.scheduleTask(in: Self.rereadAfter) { [self] in

@@ -14,7 +14,7 @@ package struct SeatQueues: Sendable {
         package var hand = 0
         /// The maximum number of requests that may wait in one queue.
         package var lengthMax = 0
-        /// More queues cost time and improve nothing.
+        /// The maximum number of queues. More would cost time and improve nothing.
         package static let queuesMax = 1024
 
         package init(seats: Int? = nil, queues: Int = 0, hand: Int = 0, lengthMax: Int = 0) {
@@ -119,7 +119,7 @@ package struct SeatQueues: Sendable {
         return true
     }
 
-    /// `flow` is a hash of the request's flow.
+    /// Seats, queues or rejects a request. `flow` is a hash of its flow.
     package mutating func arrive(flow: UInt64, width: Int, now: Double) -> Arrival {
         if takeFree(width) { return .seated }
         guard shape.queues > 0 else { return .refused(.noSeat) }

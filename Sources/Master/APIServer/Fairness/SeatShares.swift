@@ -68,7 +68,7 @@ package struct SeatDemand: Sendable, Equatable {
     package var highest = 0
     package var average = 0.0
     package var deviation = 0.0
-    /// Falls slowly, so that a level with occasional demand keeps some seats.
+    /// The smoothed demand. It falls slowly, so that a level with occasional demand keeps some seats.
     var smoothed = 0.0
     /// The weight of the old value after each period.
     package static let memory = 0.977

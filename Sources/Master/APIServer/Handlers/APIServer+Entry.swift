@@ -84,7 +84,7 @@ extension APIServer {
         }
     }
 
-    /// How the request of a known user would have been classified.
+    /// The flow-control headers that an authenticated but rejected request would have got.
     private func flowHeaders(_ verdict: Verdict) -> [(String, String)] {
         guard let flows, verdict.caller != nil else { return [] }
         return flows.plan.route(for: verdict.attributes).headers

@@ -115,7 +115,7 @@ extension APIServer {
         return BackendRequest(endpoint: endpoint, target: "", headers: [])
     }
 
-    /// Loopback, link-local and multicast addresses belong to no pod or node.
+    /// Whether an address may be proxied to. Loopback, link-local and multicast addresses belong to no pod or node.
     static func isProxied(_ text: String) -> Bool {
         guard let address = IPAddress(text) else { return false }
         return !address.isLoopback && !address.isUnspecified && !address.isLinkLocal && !address.isMulticast

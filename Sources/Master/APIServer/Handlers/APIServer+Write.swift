@@ -48,7 +48,7 @@ extension APIServer {
         exchange.response.onClose { task.cancel() }
     }
 
-    /// Resources that are only ever posted (reviews, bindings) have no objects.
+    /// Whether the resource is only ever posted (reviews, bindings), and so has no stored objects.
     private func isVirtual(_ resource: ResourceSchema) -> Bool { !resource.verbs.contains("get") }
 
     func writeCall(_ exchange: Exchange, _ resource: ResourceSchema) throws(StatusError) -> WriteCall {

@@ -13,7 +13,7 @@ package struct PolicyConfiguration: Sendable {
     /// Further keys whose tokens are accepted.
     package var verificationKeys: [ServiceAccountPublicKey]
     package var issuer: String
-    /// Issuers whose tokens are accepted besides.
+    /// Additional issuers whose tokens are accepted.
     package var furtherIssuers: [String] = []
     /// The URL at which relying parties find the keys; nil for the default below the issuer.
     package var jwksURI: String?

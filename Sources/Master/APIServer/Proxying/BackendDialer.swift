@@ -22,7 +22,7 @@ struct BackendRequest: Sendable {
 struct BackendDialer: Sendable {
     /// The time until the answer begins. Clients choose their own limit; this one ends forgotten requests.
     static let answerTime = TimeAmount.hours(24)
-    /// Connections to one server. Many clients may hold long answers of one pod.
+    /// The limit on the connections to one server. Many clients may hold long responses of one pod.
     static let connectionsMax = 4096
     /// The size limit of the answer to a refused upgrade.
     static let refusalBytesMax = 1 << 20

@@ -9,7 +9,8 @@ enum ProxyHeaders {
         "connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer",
         "transfer-encoding", "upgrade"
     ]
-    /// Credentials, and an expectation that the API server has already answered.
+    /// The headers that are meant for the API server and are not forwarded: credentials, and an expectation that it has
+    /// already answered.
     private static let ofThisServer: Set<String> = ["authorization", "expect", "sec-websocket-protocol"]
     /// A proxied server must not set CORS rules for the address of the API.
     private static let ofOrigin: Set<String> = [

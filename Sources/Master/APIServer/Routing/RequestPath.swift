@@ -64,7 +64,8 @@ package struct RequestPath: Sendable, Hashable {
         verb = isOldWatch ? "watch" : Self.verb(method, name: name, isWatch: isWatch)
     }
 
-    /// `namespaces/ns/pods/...` gives the namespace; `namespaces/ns` and its own subresources are the Namespace object.
+    /// Takes the namespace from a path such as `namespaces/ns/pods/...`. `namespaces/ns` and its own subresources
+    /// address the Namespace object itself.
     private mutating func takeNamespace(_ parts: inout [String]) {
         guard parts.first == "namespaces", parts.count > 1 else { return }
         namespace = parts[1]

@@ -5,7 +5,7 @@ import NIOPosix
 import NetHTTP
 
 enum AnswerCompression {
-    /// Smaller answers go out as they are. Kubernetes' limit.
+    /// The size from which responses are compressed, as in Kubernetes.
     static let bytesMin = 128 << 10
 
     static func isWanted(_ request: HTTPRequest, _ status: Int, bytes: Int) -> Bool {

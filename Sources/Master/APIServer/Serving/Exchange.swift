@@ -27,7 +27,7 @@ struct Exchange: Sendable {
     var seat: FlowSeat?
     /// The times at which a write was proposed and committed; nil for a read.
     var times: WriteTimes?
-    /// How priority and fairness classified the request.
+    /// The headers that say how API Priority and Fairness classified the request.
     var flowHeaders: [(String, String)] = []
     /// The response is an error, and the request certainly had no effect.
     var isUnexecuted = false

@@ -17,7 +17,7 @@ extension Refusals {
                 + "must be 'Metadata', 'Object', 'None', or empty")
     }
 
-    /// Custom resources have no protobuf form.
+    /// The error for a custom resource in protobuf, a form that they do not have.
     static let noProtobuf = Status.notAcceptable(["application/json", "application/yaml"])
 
     static func checkNoProtobuf(_ exchange: Exchange) throws(StatusError) {
@@ -26,11 +26,11 @@ extension Refusals {
         throw Status.unsupportedMediaType(["application/json", "application/yaml"])
     }
 
-    /// Custom resources have no rules for merging lists.
+    /// The error for a strategic merge patch of a custom resource, which has no rules for merging lists.
     static let noStrategicPatch = Status.unsupportedMediaType(
         [PatchType.json, .merge, .apply].map(\.rawValue))
 
-    /// Watches have no YAML form.
+    /// The error for a watch in YAML, a form that watches do not have.
     static func notStreamed() -> StatusError {
         Status.notAcceptable(["application/json", "application/vnd.kubernetes.protobuf"].map { "\($0);stream=watch" })
     }
@@ -49,6 +49,6 @@ extension Refusals {
 }
 
 extension ResourceSchema {
-    /// "" and the names of its subresources.
+    /// The names of the subresources, plus "" for the resource itself.
     var subresourceNames: [String] { [""] + subresources.map(\.name) }
 }

@@ -38,7 +38,7 @@ struct ContinueToken: Sendable, Hashable {
         }
     }
 
-    /// Base64url with or without padding, as lenient as upstream's.
+    /// Decodes base64url with or without padding, as leniently as upstream.
     private static func decoded(_ text: String) -> [UInt8]? {
         var plain = String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }.filter { $0 != "=" })
         while plain.utf8.count % 4 != 0 { plain += "=" }

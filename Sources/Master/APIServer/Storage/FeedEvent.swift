@@ -54,7 +54,7 @@ final class FeedEvent {
     let revision: Revision
     let current: FeedObject?
     let previous: FeedObject?
-    /// There are few forms: a search costs less than a hash.
+    /// The cached encodings. There are few, so a linear search is cheaper than a hash.
     private var encoded: [(key: EncodingKey, bytes: ByteBuffer)] = []
 
     struct EncodingKey: Equatable {

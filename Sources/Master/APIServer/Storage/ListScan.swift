@@ -15,7 +15,7 @@ struct ListScan {
     var filter: ObjectFilter
     /// Keys up to this one were in earlier pages.
     var after: [UInt8] = []
-    /// 0 = no limit.
+    /// The maximum number of objects; 0 for no limit.
     var limit = 0
     /// A part ends once it has so much text; 0 = no limit.
     var bytesMax = 0

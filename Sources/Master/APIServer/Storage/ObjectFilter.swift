@@ -10,7 +10,8 @@ struct ObjectFilter: Sendable {
     private var namespace: String?
     /// The only node whose pods can match.
     private(set) var onlyNode: String?
-    /// Field requirements beyond these three need the whole tree.
+    /// Whether the filter needs the parsed object, because it has field requirements other than name, namespace and
+    /// node.
     private var needsTree: Bool
     private let resource: ResourceSchema
     /// Each mark is searched for in all bytes of an object, so their number is limited.
@@ -20,7 +21,7 @@ struct ObjectFilter: Sendable {
     /// The Bloom filter of the terms that every matching object has.
     private(set) var signature = Signature.empty
 
-    /// `name` is that of a watch on one object's path.
+    /// `name` is set for a watch on the path of one object.
     init(labels: String, fields: String, name: String?, _ schema: ResourceSchema) throws(StatusError) {
         self.labels = labels.isEmpty ? .everything : try LabelSelector(labels)
         self.fields = fields.isEmpty ? .everything : try FieldSelector(fields, for: schema)

@@ -39,7 +39,7 @@ package final class PodJournal: Sendable {
 
     private struct State {
         var writes: [String: [PodWrite]] = [:]
-        /// Uids in the order of their first write; `next` is the place of the oldest when all places are taken.
+        /// The pods' uids in the order of their first write. When the ring is full, `next` is the index of the oldest.
         var uids: [String] = []
         var next = 0
     }

@@ -67,7 +67,7 @@ extension Removal {
     static let unsafeOption = "ignoreStoreReadErrorWithClusterBreakingPotential"
     static let gcFinalizers = ["orphan", "foregroundDeletion"]
 
-    /// No finalizer holds the object (a Namespace has finalizers of its own in its spec).
+    /// Whether no finalizer holds the object. A Namespace also has finalizers in its spec.
     static func isFree(_ object: JSON) -> Bool {
         object.finalizers.isEmpty && (object["spec", "finalizers"]?.elements ?? []).isEmpty
     }
@@ -92,7 +92,8 @@ extension Removal {
         }
     }
 
-    /// `grace` is the kind's decision about the requested seconds.
+    /// Decides whether to remove the object or mark it. `grace` is the grace period that its kind derived from the
+    /// request.
     package func decide(_ stored: JSON, grace: Int, defaultPropagation: String, now: Double) -> RemovalDecision {
         var object = stored
         object["metadata", "finalizers"] = Self.list(finalizers(stored, defaultPropagation))

@@ -54,7 +54,7 @@ extension ResourceStore {
         return options
     }
 
-    /// Admission of an object that a client posts to do something: webhooks and policies may change or refuse it.
+    /// Runs admission on an object that a client posts as an action. Webhooks and policies may change or reject it.
     func admitted(
         _ call: WriteCall, _ operation: WriteRequest.Operation, _ object: JSON, _ view: KVView
     ) throws(StatusError) -> (object: JSON, notes: AdmissionNotes) {

@@ -9,7 +9,7 @@ import Objects
 import Tracing
 
 extension ResourceStore {
-    /// Retries of a generated name that meets an existing object.
+    /// The number of retries when a generated name collides with an existing object.
     static let generatedNamesMax = 8
 
     /// Stores a new object that was decoded and defaulted.
@@ -124,7 +124,7 @@ extension ResourceStore {
 }
 
 extension JSON {
-    /// kind, apiVersion, metadata first; metadata in Kubernetes' order.
+    /// The object with kind, apiVersion and metadata first, and the metadata in Kubernetes' order.
     func ordered(_ kind: GroupVersionKind) -> JSON {
         var members: [JSONObject.Member] = [
             .init(key: "kind", value: .string(kind.kind)), .init(key: "apiVersion", value: .string(kind.apiVersion))

@@ -15,7 +15,7 @@ extension ResourceStore {
         }
     }
 
-    /// `change` makes the changes that the deletion writes beside its own marks.
+    /// Plans a deletion. `change` makes further changes to the object, which are written with the deletion marks.
     func planDelete(
         _ call: WriteCall, _ removal: Removal, _ view: KVView, change: (JSON) -> JSON = { $0 }
     ) throws(StatusError) -> WritePlan {

@@ -47,7 +47,8 @@ extension ResourceStore {
         }
     }
 
-    /// Unknown fields that a patch brings are warned of once; the transformation itself may run several times.
+    /// The warnings about unknown fields in a patch. They are computed once here, because the patch itself may be
+    /// applied several times.
     private func patchWarnings(
         _ call: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
     )

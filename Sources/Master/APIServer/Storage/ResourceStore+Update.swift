@@ -21,7 +21,7 @@ extension ResourceStore {
         }
     }
 
-    /// PUT of an absent object: a few kinds are created by it.
+    /// Plans a PUT of an absent object, which creates it for a few kinds.
     private func planUpsert(
         _ call: WriteCall, _ transform: Transformation, _ view: KVView
     ) throws(StatusError)

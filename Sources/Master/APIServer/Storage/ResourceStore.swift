@@ -69,7 +69,7 @@ package struct ResourceStore: Sendable {
         return ViewReader(view: store.view(), schema: schema, trees: trees, pods: pods, stamp: stamp)
     }
 
-    /// Events are stored under a lease, so that they expire.
+    /// The call with a lease if it writes an Event, so that the Event expires.
     func leased(_ call: WriteCall) async -> WriteCall {
         guard call.gvr.stored == GroupVersionResource("", "", "events"), !call.isDryRun else { return call }
         var leased = call
@@ -148,7 +148,7 @@ struct WritePlan: Sendable {
     /// The new object, when it has to be converted before the transaction is proposed.
     var unconverted: UnconvertedObject?
 
-    /// Nothing to write: a dry run, or an update that changes nothing.
+    /// A plan that writes nothing: a dry run, or an update that changes nothing.
     static func answer(
         _ outcome: WriteOutcome, _ annotations: [(key: String, value: String)] = []
     ) -> WritePlan {

@@ -60,7 +60,7 @@ struct StoredMark: Sendable {
 
     func add(to signature: inout Signature) { if isTerm { signature.insert(text) } }
 
-    /// JSON may have an escape for any other character.
+    /// Whether JSON always writes this byte unescaped. It may escape any other.
     private static func isWrittenAsItIs(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): true

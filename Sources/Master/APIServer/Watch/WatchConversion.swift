@@ -9,7 +9,7 @@ final class WatchConversion {
     /// The maximum number of waiting events. Beyond it the watch ends, and the client resumes from its last
     /// resourceVersion.
     static let waitingMax = 10_000
-    /// Events that are converted together.
+    /// The maximum number of events that are converted together.
     static let partMax = 500
 
     private let resource: ResourceSchema

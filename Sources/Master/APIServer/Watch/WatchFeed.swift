@@ -24,7 +24,7 @@ struct WatchSubscription: Sendable {
     var resource: ResourceSchema
     var namespace: String?
     var filter: ObjectFilter
-    /// Events after this revision.
+    /// The revision after which events are delivered.
     var after: Revision
     var wantsBookmarks: Bool
     /// The duration of the watch; nil for no limit.
@@ -107,7 +107,7 @@ final class WatchFeed: Sendable {
         sendRequestedBookmarks()
     }
 
-    /// Watches that begin before the store is followed again end at once, and their clients start them again.
+    /// Ends all watches. New ones also end at once until the store is followed again, and their clients restart them.
     private func endAll() {
         state.value.isFollowing = false
         end(state.value.removeAllWatchers())

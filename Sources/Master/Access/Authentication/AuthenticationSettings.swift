@@ -80,7 +80,7 @@ package struct OpenIDFlags: Sendable {
     package var usernamePrefix = ""
     package var groupsClaim = ""
     package var groupsPrefix = ""
-    /// `key=value`.
+    /// The claims that tokens must have, as `key=value`.
     package var requiredClaims: [String] = []
     /// The CA certificates in PEM; empty means the system's trust store.
     package var authority = ""

@@ -9,7 +9,7 @@ import Synchronization
 package struct TokenIssuer: Sendable {
     /// The issuer of new tokens.
     package var issuer: String { issuers[0] }
-    /// Tokens of all of them are accepted.
+    /// The issuers whose tokens are accepted.
     private let issuers: [String]
     private let jwksURI: String
     /// The audiences of this API server.
@@ -121,7 +121,7 @@ package struct TokenIssuer: Sendable {
         ]
     }
 
-    /// `/openid/v1/jwks`
+    /// The document at `/openid/v1/jwks`.
     package func openIDKeys() -> JSON {
         do { return try JSON.parse(ServiceAccountPublicKey.jwks(verificationKeys)) } catch { return ["keys": []] }
     }

@@ -41,7 +41,7 @@ package struct AuthorizationSettings: Sendable {
 
 /// The older flags.
 extension AuthorizationSettings {
-    /// `--authorization-mode`. `webhook`: the rules of the mode `Webhook`, nil without its file.
+    /// Parses `--authorization-mode`. `webhook` has the rules of the mode `Webhook`, or is nil without its file.
     package init(modes: [String], webhook: WebhookAuthorizerRules?) throws(Problem) {
         if modes.isEmpty { throw Problem("at least one authorization-mode must be passed") }
         steps = []

@@ -29,7 +29,7 @@ package final class AuthorizerChain: Sendable {
         replace(settings, servers: servers)
     }
 
-    /// Answers of former webhooks are forgotten.
+    /// Replaces the authorizers. Cached answers of the former webhooks are dropped.
     package func replace(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
         let made = settings.steps.map { step -> Step in
             switch step {

@@ -225,7 +225,7 @@ extension NodeAuthorizer {
         }
     }
 
-    /// NodeRestriction checks that a kubelet writes only its own Node.
+    /// Authorizes a node's access to Nodes. NodeRestriction checks that a kubelet writes only its own.
     private func ownNode(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         switch (request.subresource, request.verb) {
         case ("", "create"), ("", "update"), ("", "patch"), ("status", "update"), ("status", "patch"):
@@ -238,7 +238,7 @@ extension NodeAuthorizer {
         }
     }
 
-    /// NodeRestriction checks that a kubelet writes only pods on its own node.
+    /// Authorizes a node's access to pods. NodeRestriction checks that a kubelet writes only pods on its own node.
     private func ownPods(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {

@@ -107,7 +107,7 @@ extension PolicyRule {
         return isCovered && (names.isEmpty || (!atom.names.isEmpty && atom.names.allSatisfy(names.contains)))
     }
 
-    /// Single permissions on one resource, put together again.
+    /// Merges single permissions on the same resource back into one rule.
     static func compact(_ atoms: [PolicyRule]) -> [PolicyRule] {
         var compacted: [PolicyRule] = []
         var places: [[String]: Int] = [:]
@@ -128,7 +128,7 @@ extension PolicyRule {
         return compacted
     }
 
-    /// `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`
+    /// The rule as Kubernetes' messages show it: `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`.
     var description: String {
         let parts = [
             ("APIGroups", groups), ("Resources", resources), ("NonResourceURLs", urls), ("ResourceNames", names),

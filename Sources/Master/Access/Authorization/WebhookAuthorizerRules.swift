@@ -146,7 +146,7 @@ extension WebhookAuthorizerRules {
 }
 
 extension CELSchema {
-    /// `request` in match conditions of authorizers: the specification of a SubjectAccessReview.
+    /// The schema of `request` in match conditions of authorizers: the `spec` of a SubjectAccessReview.
     fileprivate static let accessReview: CELSchema = {
         func texts(_ names: [String]) -> [Property] { names.map { Property(name: $0, schema: .string) } }
         let requirement = object(

@@ -35,7 +35,7 @@ package struct Bootstrap: Sendable {
         self.configuration = configuration
     }
 
-    /// Everything that does not depend on which masters live.
+    /// Creates the default objects that do not depend on which masters are alive.
     package func run() async throws(StatusError) {
         try await namespaces()
         try await roles()
@@ -45,7 +45,7 @@ package struct Bootstrap: Sendable {
         if configuration.dnsAddresses.count > 1 { try await widenDNS() }
     }
 
-    /// `default`, `kube-system`, `kube-public`, `kube-node-lease`.
+    /// Creates the namespaces `default`, `kube-system`, `kube-public` and `kube-node-lease`.
     package func namespaces() async throws(StatusError) {
         try await createMissing(
             .namespaces,

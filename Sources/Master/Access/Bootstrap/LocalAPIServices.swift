@@ -122,6 +122,6 @@ extension Bootstrap {
 
     /// The subject of the certificate with which masters pass requests on.
     package static let frontProxyName = "front-proxy-client"
-    /// That of the certificate with which they ask each other how they are.
+    /// The user name in the certificate with which masters ask each other for their status.
     package static let masterName = "system:tern-master"
 }

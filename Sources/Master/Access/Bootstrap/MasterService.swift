@@ -5,8 +5,8 @@ import API
 package enum MasterService {
     static let name = "kubernetes"
 
-    /// `default/kubernetes`, without a selector: its endpoints are written by the masters.
-    /// Of one family, that of its address.
+    /// The Service `default/kubernetes`, in the IP family of its address. It has no selector, because the masters write
+    /// its endpoints.
     package static func service(address: String, port: Int64) -> JSON {
         [
             "kind": "Service", "apiVersion": "v1",
@@ -30,7 +30,8 @@ package enum MasterService {
 
     static func family(of address: String) -> IPFamily { IPAddress(address)?.family ?? .v4 }
 
-    /// `kube-system/kube-dns`: every worker answers its addresses itself. One address, or one for each family.
+    /// The Service `kube-system/kube-dns`, whose addresses every worker serves itself. It has one address, or one for
+    /// each family.
     package static func dns(addresses: [String]) -> JSON {
         [
             "kind": "Service", "apiVersion": "v1",

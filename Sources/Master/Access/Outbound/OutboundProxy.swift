@@ -49,7 +49,8 @@ package struct OutboundProxy: Sendable {
         return HTTPRelay(proxy: host, port: port ?? 80, authorization: authorization)
     }
 
-    /// `example.com` stands for itself and its subdomains, `.example.com` and `*.example.com` for the subdomains only.
+    /// Whether a `NO_PROXY` entry matches. `example.com` matches itself and its subdomains, `.example.com` and
+    /// `*.example.com` only the subdomains.
     private static func matches(_ entry: String, host: String, port: Int) -> Bool {
         if entry == "*" { return true }
         let address = IPAddress(host)

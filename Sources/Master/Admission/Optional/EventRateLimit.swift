@@ -13,7 +13,7 @@ package struct EventLimit: Sendable, Equatable {
         case object = "SourceAndObject"
     }
     package var kind: Kind
-    /// Events that may come each second, once `burst` are used up.
+    /// The number of events allowed per second, once `burst` is used up.
     package var qps: Double
     package var burst: Double
     /// The number of namespaces, users or objects that are remembered.

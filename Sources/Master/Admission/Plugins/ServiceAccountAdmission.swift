@@ -106,7 +106,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         pod["spec", "volumes"] = .array(volumes)
     }
 
-    /// Token, CA and namespace, as upstream projects them.
+    /// The projected volume with the token, the CA and the namespace, as in upstream.
     private static func volume(_ name: String) -> JSON {
         [
             "name": .string(name),

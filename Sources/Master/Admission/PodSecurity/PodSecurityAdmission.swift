@@ -8,7 +8,7 @@ struct PodSecurityAdmission: AdmissionPlugin {
     var configuration = PodSecurityConfiguration()
     var metrics: PodSecurityMetrics?
 
-    /// More pods of a namespace are not looked at when its level changes.
+    /// The maximum number of pods that are checked when a namespace's level changes.
     static let podsMax = 3000
 
     private static let workloads: Set<GroupVersionResource> = [
@@ -147,7 +147,7 @@ extension PodSecurityAdmission {
         return ["namespace \(Go.quote(name)) is exempt from Pod Security, and the policy (\(text)) will be ignored"]
     }
 
-    /// Pods that the new level would not let in, those with the same fault together.
+    /// The warnings about existing pods that the new level would reject, grouped by their violations.
     private func existing(_ pods: [JSON], in namespace: String, _ demand: PodSecurityDemand) -> [String] {
         let pods = inOrderOfInterest(pods)
         var names: [String: [String]] = [:]

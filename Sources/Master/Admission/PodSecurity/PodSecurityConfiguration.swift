@@ -7,11 +7,11 @@ import Objects
 /// Defaults and exemptions of Pod Security.
 package struct PodSecurityConfiguration: Sendable, Equatable {
     package var defaults = PodSecurityPolicy()
-    /// Namespaces whose pods are not judged.
+    /// The exempt namespaces.
     package var namespaces: Set<String> = []
-    /// Users whose pods are not judged.
+    /// The users whose pods are exempt.
     package var users: Set<String> = []
-    /// Runtime classes whose pods are not judged.
+    /// The runtime classes whose pods are exempt.
     package var runtimeClasses: Set<String> = []
 
     package init() {}

@@ -16,7 +16,7 @@ package struct PodSecurityViolation: Sendable, Hashable {
 package struct SecuredPod: Sendable {
     let annotations: [String: String]
     let spec: JSON
-    /// Init containers first, ephemeral ones last.
+    /// All containers: init containers first, ephemeral ones last.
     let containers: [JSON]
 
     package init(_ pod: JSON) {
@@ -27,7 +27,7 @@ package struct SecuredPod: Sendable {
 
     var context: JSON? { spec["securityContext"] }
     var isWindows: Bool { spec["os", "name"] == "windows" }
-    /// Such a pod has user IDs of its own: its root has no rights on the host.
+    /// Whether the pod has its own user namespace, so that its root has no rights on the host.
     var hasOwnUsers: Bool { spec["hostUsers"] == false }
 
     func names(where isBad: (JSON) -> Bool) -> [String] { containers.filter(isBad).map { $0[text: "name"] } }
@@ -45,7 +45,7 @@ struct PodSecurityControl: Sendable {
     var name: String
     /// The baseline control that this one is a stricter form of.
     var replaces: String?
-    /// Oldest first.
+    /// The versions of the check, oldest first.
     var versions: [Version]
 
     /// The check as of a release; nil before the control existed.
@@ -74,7 +74,7 @@ package enum PodSecurityStandards {
         return controls.compactMap { $0.check(asOf: minor)?(pod) }
     }
 
-    /// `privileged (container "c" must not ...), hostPort (...)`
+    /// Formats violations: `privileged (container "c" must not ...), hostPort (...)`.
     static func text(_ violations: [PodSecurityViolation]) -> String {
         violations.map { $0.detail.isEmpty ? $0.reason : "\($0.reason) (\($0.detail))" }.joined(separator: ", ")
     }
@@ -86,7 +86,7 @@ enum PodSecurityText {
         names.map { "\"\($0)\"" }.joined(separator: ", ")
     }
 
-    /// `container "a"`, `containers "a", "b"`
+    /// Formats container names: `container "a"` or `containers "a", "b"`.
     static func containers(_ names: [String]) -> String {
         "\(names.count == 1 ? "container" : "containers") \(quoted(names))"
     }

@@ -18,7 +18,7 @@ package enum PodSecurityVersion: Sendable, Hashable, CustomStringConvertible {
     /// `v1.<minor>`
     case release(minor: Int)
 
-    /// `latest` or `v1.25`; nil for everything else.
+    /// Parses `latest` or a version such as `v1.25`; nil for anything else.
     package init?(_ text: String) {
         if text == "latest" {
             self = .latest
@@ -54,19 +54,19 @@ package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
 
 /// The level and version of each mode in a namespace.
 package struct PodSecurityPolicy: Sendable, Hashable {
-    /// Pods that violate it are rejected.
+    /// The standard whose violations are rejected.
     package var enforce = PodSecurityDemand()
-    /// Pods that violate it are recorded in the audit log and counted.
+    /// The standard whose violations are recorded in the audit log and counted.
     package var audit = PodSecurityDemand()
-    /// Pods that violate it cause a warning.
+    /// The standard whose violations cause a warning.
     package var warn = PodSecurityDemand()
 
     package init() {}
 
     static let labelPrefix = "pod-security.kubernetes.io/"
 
-    /// Reads the labels of a namespace over `defaults`. An unreadable level enforces the strictest one, and audits and
-    /// warns of nothing; an unreadable version is the newest.
+    /// Reads a namespace's labels, falling back on `defaults`. An invalid level means `restricted` for enforcing, and
+    /// `privileged` for audit and warnings. An invalid version means the latest.
     package init(labels: [String: String], defaults: PodSecurityPolicy, problems: inout [FieldError]) {
         self = defaults
         var issues = Issues()

@@ -72,7 +72,7 @@ enum AdmissionRuleValidation {
         }
     }
 
-    /// `matchConstraints` or `matchResources`.
+    /// Checks `matchConstraints` or `matchResources`.
     static func match(_ match: JSON, at path: FieldPath, _ issues: inout Issues) {
         if !match.has("matchPolicy") { issues.required(path["matchPolicy"]) }
         issues.oneOf(path["matchPolicy"], match["matchPolicy"], matchPolicies)
@@ -94,7 +94,7 @@ enum AdmissionRuleValidation {
         self.rule(rule, at: path, &issues)
     }
 
-    /// `matchConditions`.
+    /// Checks `matchConditions`.
     static func conditions(
         _ conditions: [JSON], hasParams: Bool, at path: FieldPath, _ issues: inout Issues
     ) {

@@ -105,7 +105,8 @@ struct JobKind: StoredKind {
         }
     }
 
-    /// Scheduling and resources of a suspended job's pods may be changed before the job starts: queueing systems do so.
+    /// Checks a change of the pod template. Only scheduling and resources may change, while the Job is suspended and
+    /// not running; queueing systems do so.
     private func template(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         let (wanted, had) = (new["spec", "template"] ?? [:], old["spec", "template"] ?? [:])
         let status = old["status"] ?? [:]

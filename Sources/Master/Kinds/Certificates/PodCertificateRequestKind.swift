@@ -41,7 +41,8 @@ struct PodCertificateRequestKind: StoredKind {
         if bytes > Metadata.annotationBytesMax { issues.tooLong(path, bytesMax: Metadata.annotationBytesMax) }
     }
 
-    /// Either a PKCS#10 request, or a key with a signature of the pod's uid, as older kubelets send it.
+    /// Checks the proof of possession: a PKCS#10 request or, from older kubelets, a key with a signature of the pod's
+    /// uid.
     private func proof(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let fields = ["stubPKCS10Request", "pkixPublicKey", "proofOfPossession"]
         let given = fields.map { Base64.bytes(spec[text: $0]) ?? [] }

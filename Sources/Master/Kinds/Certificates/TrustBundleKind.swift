@@ -32,7 +32,8 @@ struct TrustBundleKind: StoredKind {
         if !signer.isEmpty { SignerName.check(signer, at: "spec.signerName", &issues) }
     }
 
-    /// `example.com/signer` names its bundles `example.com:signer:...`; all others have no colon.
+    /// Checks a bundle's name. That of the signer `example.com/signer` must begin with `example.com:signer:`; one
+    /// without a signer must have no colon.
     private static func problems(ofName name: String, _ signer: String) -> [String] {
         guard !signer.isEmpty else {
             if name.contains(":") { return ["ClusterTrustBundle without signer name must not have \":\" in its name"] }

@@ -130,7 +130,7 @@ extension CustomResourceDefinitionKind {
 
     private static let approvalAnnotation = "api-approved.kubernetes.io"
 
-    /// Groups of the Kubernetes project need an approval annotation.
+    /// Checks the approval annotation that groups of the Kubernetes project need.
     private static func approval(_ new: JSON, _ old: JSON?, _ issues: inout Issues) {
         let group = new["spec", "group"]?.string ?? ""
         let isProtected = ["k8s.io", "kubernetes.io"].contains { group == $0 || group.hasSuffix(".\($0)") }

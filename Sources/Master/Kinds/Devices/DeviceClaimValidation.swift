@@ -181,7 +181,7 @@ enum DeviceNames {
     static let idBytesMax = 32
     static let poolBytesMax = 253
 
-    /// `name` or `domain/name`; a full one has a domain.
+    /// Checks an attribute's name, `name` or `domain/name`. With `isFull` the domain is required.
     static func attribute(_ text: String, isFull: Bool = false, at path: FieldPath, _ issues: inout Issues) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         if parts.count == 2 {

@@ -46,7 +46,7 @@ struct ResourceSliceKind: StoredKind {
         }
     }
 
-    /// Exactly one member says where the devices are.
+    /// Checks that exactly one field says where the devices are.
     private func place(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         if spec["nodeName"] == "" {
             issues.invalid(path["nodeName"], "", "must be either unset or set to a non-empty string")

@@ -106,7 +106,7 @@ struct PriorityLevelKind: StoredKind {
         return Int(bits.rounded(.up))
     }
 
-    /// Accurate to nine digits.
+    /// The binary logarithm, accurate to nine digits.
     private static func log2(_ value: Double) -> Double {
         var mantissa = value.significand
         var result = Double(value.exponent)

@@ -19,7 +19,7 @@ struct IngressClassKind: StoredKind {
         }
     }
 
-    /// `example.com/name`
+    /// Checks a domain-prefixed path such as `example.com/name`.
     private static func domainPath(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if text.isEmpty { return issues.required(path) }
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)

@@ -155,7 +155,7 @@ extension ContainerValidation {
         }
     }
 
-    /// No two containers that run side by side share a port of the host.
+    /// Checks that no two concurrent containers use the same host port.
     private func uniqueHostPorts(_ containers: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         for (i, container) in containers.enumerated() {

@@ -92,7 +92,7 @@ enum EnvironmentValidation {
         }
     }
 
-    /// Files of variables must be in `emptyDir` volumes of the pod.
+    /// Checks that environment files are in `emptyDir` volumes of the pod.
     static func files(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         for container in ContainerValidation.all(of: spec, at: path) {
             for (i, variable) in container.value[list: "env"].enumerated() {
@@ -146,7 +146,7 @@ enum DownwardValidation {
         issues.oneOf(path["fieldPath"], .string(known), isVolume ? ofFiles : ofVariables)
     }
 
-    /// `metadata.labels['app']`
+    /// Splits a path such as `metadata.labels['app']` into its map and key.
     private static func subscripted(_ text: String) -> (map: String, key: String)? {
         guard text.hasSuffix("']"), let open = text.firstRange(of: "['"), open.lowerBound != text.startIndex,
             open.upperBound <= text.index(text.endIndex, offsetBy: -2)

@@ -46,7 +46,7 @@ enum PodUpdateValidation {
         issues.add(found.except(before).list)
     }
 
-    /// Annotations that the kubelet and the server interpret cannot be changed.
+    /// Rejects changes of the annotations that the kubelet and the server interpret.
     static func annotations(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         let (now, before) = (new.annotations, old.annotations)
         if now == before { return }

@@ -177,7 +177,7 @@ extension PodWarnings {
         return "\(this.place): \(kind) port definition with \(other.place)"
     }
 
-    /// `%+v` of upstream's structure.
+    /// A port as Go's `%+v` prints upstream's struct.
     private static func goText(_ port: JSON) -> String {
         "{Name:\(port[text: "name"]) HostPort:0 ContainerPort:\(port["containerPort"]?.int ?? 0) "
             + "Protocol:\(port[text: "protocol"]) HostIP:\(port[text: "hostIP"])}"
@@ -225,7 +225,7 @@ extension PodWarnings {
         return warnings
     }
 
-    /// Validation accepts wrong values in preferred terms.
+    /// The warnings for a node selector term. In preferred terms they include invalid values, which validation accepts.
     private static func term(_ term: JSON, isWish: Bool, at path: FieldPath) -> [String] {
         term[list: "matchExpressions"].enumerated().flatMap { i, expression in
             let place = path["matchExpressions"][i]

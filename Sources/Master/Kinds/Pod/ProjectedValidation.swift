@@ -53,7 +53,7 @@ struct ProjectedValidation {
         }
     }
 
-    /// Upstream leaves the source out of the path of the file.
+    /// Checks a token source. As in upstream, the error for its file omits the source from the field path.
     private func token(_ token: JSON, at here: FieldPath, _ issues: inout Issues) {
         let seconds = token["expirationSeconds"]?.int ?? 0
         let place = here["expirationSeconds"]

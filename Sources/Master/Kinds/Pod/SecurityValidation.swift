@@ -5,7 +5,7 @@ import Objects
 enum SecurityValidation {
     private static let idMax: Int64 = 2_147_483_647
 
-    /// `path` is that of the pod's context.
+    /// Checks the pod's security context, whose field path is `path`.
     static func pod(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let context = spec["securityContext"] ?? [:]
         for member in ["fsGroup", "runAsUser", "runAsGroup"] { id(context[member], at: path[member], &issues) }

@@ -15,7 +15,7 @@ enum VolumeWarnings {
         ("rbd", "rbd", "deprecated in v1.28, non-functional in v1.31+")
     ]
 
-    /// `path` is the spec's.
+    /// The warnings for the volumes of a pod spec, whose field path is `path`.
     static func of(_ spec: JSON, at path: FieldPath) -> [String] {
         let volumes = spec[list: "volumes"]
         let old = volumes.enumerated().flatMap { i, volume in
@@ -84,8 +84,8 @@ enum VolumeWarnings {
         return [Place(path: bundle[text: "path"], source: "ClusterTrustBundle \(Go.quote(name))")]
     }
 
-    /// Pairs of equal paths, or of which one is below the other. Paths are looked up in dictionaries, so that the cost
-    /// grows with their total length and not with the number of pairs.
+    /// The warnings for pairs of paths that are equal, or of which one is below the other. Dictionaries keep the cost
+    /// proportional to the paths' total length, not to the number of pairs.
     private static func clashes(_ places: [Place]) -> [String] {
         var texts: [String] = []
         var known: [String: [Int]] = [:]

@@ -16,7 +16,7 @@ enum WindowsValidation {
     /// These fields are in the spec itself, not in its security context.
     private static let ofSpec: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
 
-    /// `spec.os`
+    /// Checks `spec.os` and the fields that depend on it.
     static func system(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let system = spec["os"], !system.isNull else { return }
         switch system[text: "name"] {
@@ -55,7 +55,7 @@ enum WindowsValidation {
         }
     }
 
-    /// Processes of the host: all containers of a pod or none, and on the host's network.
+    /// Checks `hostProcess`: it must apply to all containers of a pod or to none, and needs the host's network.
     static func hostProcess(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let ofPod = spec["securityContext", "windowsOptions", "hostProcess"]?.bool
         let containers = ContainerValidation.all(of: spec, at: path)
@@ -100,7 +100,7 @@ enum WindowsValidation {
         }
     }
 
-    /// `user` or `domain\user`; each problem is a text that follows the name of the field.
+    /// Checks a Windows `user` or `domain\user`. Each message is meant to follow the name of the field.
     private static func userName(_ name: String) -> [String] {
         if name.isEmpty { return [" cannot be an empty string"] }
         if name.utf8.contains(where: { $0 < 32 || $0 == 127 }) { return [" cannot contain control characters"] }

@@ -217,7 +217,7 @@ extension ServiceAllocation {
         service["spec", "ports"] = .array(ports)
     }
 
-    /// Node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
+    /// Reserves the node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
     private mutating func givenPorts(_ held: Set<Key>) throws(StatusError) {
         for (i, port) in (service["spec", "ports"]?.elements ?? []).enumerated() {
             guard let given = port["nodePort"]?.int, given > 0 else { continue }

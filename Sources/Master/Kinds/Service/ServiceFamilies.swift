@@ -20,7 +20,8 @@ struct ServiceFamilies {
         service?["spec", member]?.elements.map { $0.string ?? "" } ?? []
     }
 
-    /// Headless and without a selector: the endpoints are written by hand and may be of either family.
+    /// Whether the Service is headless and has no selector. Its endpoints are then written by hand and may be of either
+    /// family.
     private var isHeadlessForHand: Bool {
         ServiceKind.isHeadless(service) && (service["spec", "selector"]?.object?.isEmpty ?? true)
     }
@@ -136,7 +137,8 @@ extension ServiceFamilies {
         }
     }
 
-    /// Two addresses or families need a dual-stack policy, and each address a family that the cluster has.
+    /// Checks that two addresses or families come with a dual-stack policy, and that the cluster has each address's
+    /// family.
     private func counts(_ issues: inout Issues) {
         let path: FieldPath = "spec.ipFamilyPolicy"
         let shown = service["spec", "ipFamilyPolicy"]

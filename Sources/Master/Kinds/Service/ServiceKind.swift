@@ -97,7 +97,7 @@ struct ServiceKind: StoredKind {
         return !ports(service).isSubset(of: ports(old))
     }
 
-    /// Allocations that the client left out are kept.
+    /// Copies the allocations that the client left out from the stored Service.
     private func keepAllocations(_ service: inout JSON, _ old: JSON) {
         if Self.needsAddress(old) && Self.needsAddress(service) {
             if (service["spec", "clusterIP"]?.string ?? "").isEmpty {
@@ -139,7 +139,7 @@ struct ServiceKind: StoredKind {
         if service["spec", "internalTrafficPolicy"] == nil { service["spec", "internalTrafficPolicy"] = "Cluster" }
     }
 
-    /// Problems of the addresses are reported alone, as Kubernetes does: it checks them before everything else.
+    /// Validates a new Service. As in Kubernetes, the addresses are checked first, and their errors are reported alone.
     func validateCreate(_ write: WriteRequest) -> [FieldError] {
         var addresses = Issues()
         ServiceFamilies(service: write.object, old: nil, cluster: network.families).check(&addresses)

@@ -63,7 +63,7 @@ struct AddressSearch {
 
     /// Ranges of one family.
     let entries: [ServiceRanges.Entry]
-    /// Decides where the search begins, so that simultaneous creates seldom meet.
+    /// Decides where the search begins, so that concurrent creates seldom pick the same address.
     let seed: UInt64
     let isFree: (String) -> Bool
     /// Every address that is taken.

@@ -188,7 +188,8 @@ struct ServiceValidation {
         )
     }
 
-    /// Upstream's path begins with a capital letter here. Values may have spaces around them.
+    /// Checks the source ranges, which may have spaces around them. As in upstream, the field path begins with a
+    /// capital letter.
     private func sourceRanges(_ issues: inout Issues) {
         func trimmed(_ text: String) -> String {
             let front = text.drop(while: \.isWhitespace)

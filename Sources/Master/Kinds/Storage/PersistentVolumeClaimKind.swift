@@ -18,8 +18,8 @@ struct PersistentVolumeClaimKind: StoredKind {
         write.object.modify("spec") { Self.settleSources(&$0, old: old["spec"]) }
     }
 
-    /// `dataSource` and `dataSourceRef` have the same meaning. The old field names claims and snapshots only; upstream
-    /// drops everything else from it without a word.
+    /// Reconciles `dataSource` and `dataSourceRef`, which have the same meaning. The old field supports only claims and
+    /// snapshots; upstream silently drops anything else from it.
     private static func settleSources(_ spec: inout JSON, old: JSON?) {
         let wasSet = old?.has("dataSource") == true || old?.has("dataSourceRef") == true
         if !wasSet, !spec.has("dataSourceRef"), let source = spec["dataSource"] {

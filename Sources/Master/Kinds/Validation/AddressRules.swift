@@ -64,10 +64,10 @@ enum AddressRules {
         }
     }
 
-    /// `::ffff:1.2.3.4`
+    /// Whether `text` is an IPv4-mapped address such as `::ffff:1.2.3.4`.
     private static func isMapped(_ text: String, _ address: IPAddress) -> Bool { address.isV4 && text.contains(":") }
 
-    /// `::ffff:1.2.3.0/120`
+    /// Whether `text` is an IPv4-mapped range such as `::ffff:1.2.3.0/120`.
     private static func isMappedRange(_ text: String) -> Bool {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(parts[0]) else { return false }

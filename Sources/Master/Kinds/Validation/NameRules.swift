@@ -39,7 +39,7 @@ extension Names {
         return ["must be in canonical form (\(Go.quote(canonical)))"]
     }
 
-    /// `*.example.com`
+    /// Checks a wildcard name such as `*.example.com`.
     static func wildcardSubdomain(_ name: String) -> [String] {
         var problems: [String] = []
         if name.utf8.count > subdomainLengthMax {

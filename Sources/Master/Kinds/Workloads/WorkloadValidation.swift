@@ -75,14 +75,14 @@ enum WorkloadValidation {
         ["MaxUnavailable": rolling["maxUnavailable"] ?? 0, "MaxSurge": rolling["maxSurge"] ?? 0]
     }
 
-    /// `collisionCount` only grows, since names of objects are derived from it.
+    /// Checks that `collisionCount` does not decrease, since names of objects are derived from it.
     static func collisions(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         guard let before = old["status", "collisionCount"]?.int else { return }
         let now = new["status", "collisionCount"]?.int ?? 0
         if now < before { issues.invalid("status.collisionCount", .int(now), "cannot be decremented") }
     }
 
-    /// Counts of a status: none negative, none above `status.replicas`.
+    /// Checks that the counts in `all` are not negative, and that those in `bounded` do not exceed `status.replicas`.
     static func counts(_ status: JSON?, all: [String], bounded: [String], _ issues: inout Issues) {
         let path: FieldPath = "status"
         for member in all { issues.nonNegative(path[member], status?[member]) }

@@ -11,7 +11,7 @@ import NetPKI
 final class ComponentDuty: Duty {
     static let duty = DutyName.components
     static let period: Duration = .seconds(5)
-    /// Workers that are asked at the same time.
+    /// The maximum number of workers that are queried concurrently.
     private static let questionsMax = 32
     private static let proxyPort = 10256
     private let http: HTTPClient

@@ -13,7 +13,7 @@ package struct ServiceAccountSettings: Sendable {
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year, for clients that read the file only at their start.
     package var extendsTokens = true
-    /// Keys whose tokens are accepted besides.
+    /// Additional keys whose tokens are accepted.
     package var keys: [ServiceAccountPublicKey] = []
 
     package init() {}

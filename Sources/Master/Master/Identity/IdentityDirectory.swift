@@ -68,7 +68,8 @@ struct IdentityDirectory {
         rmdir(waiting)
     }
 
-    /// Held until it is closed; -1 when there is none to be had (a directory that may only be read).
+    /// Locks the directory until the returned descriptor is closed. Returns -1 if there is no lock file, as in a
+    /// read-only directory.
     private func lock() -> Int32 {
         let file = open("\(path)/lock", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if file >= 0 { while flock(file, LOCK_EX) < 0 && errno == EINTR {} }

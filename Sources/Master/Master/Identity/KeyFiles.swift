@@ -22,7 +22,7 @@ package struct KeyFiles: Sendable, Hashable {
         }
     }
 
-    /// Other names are ignored.
+    /// Takes the known files from `contents`, and ignores other names.
     package init(_ contents: [String: String]) {
         for name in SealedIdentity.files + SealedIdentity.furtherFiles { self.contents[name] = contents[name] }
     }

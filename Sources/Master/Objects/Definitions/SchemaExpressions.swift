@@ -6,7 +6,7 @@ import CEL
 package struct SchemaExpressions: SchemaLanguage {
     package init() {}
 
-    /// CEL itself runs a search: its time is proportional to the text, and limited.
+    /// The environment for pattern searches. CEL runs them, because its time is proportional to the text and limited.
     private static let texts = CELEnvironment.kubernetes.declaring("self", .string)
 
     private static func program(_ pattern: String) throws(CELCompileError) -> CELProgram {

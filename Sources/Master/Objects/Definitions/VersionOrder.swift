@@ -1,7 +1,7 @@
 // Sorts API versions by priority, so that discovery can name the preferred one.
 
 package enum VersionOrder {
-    /// Stable versions first, then beta and alpha, each by number.
+    /// The rank of a version: stable above beta above alpha, each by number.
     package static func rank(_ version: String) -> Int {
         let digits = version.dropFirst().prefix { $0.isNumber }
         let rest = version.dropFirst(1 + digits.count)

@@ -56,7 +56,7 @@ package struct EncryptionConfiguration: Sendable {
         Problem(description: "error decoding encryption provider configuration file \(Go.quote(file)): \(why)")
     }
 
-    /// Several errors as Go shows them.
+    /// Joins several error messages as Go does.
     private static func joined(_ messages: [String]) -> String {
         messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]"
     }

@@ -39,7 +39,7 @@ package final class PodIndex: Sendable {
     private struct State {
         /// The index; nil until it is built.
         var entries: Entries?
-        /// Counts the times that the index was begun again.
+        /// The number of times that the index was started again.
         var age = 0
         var store: (any ReplicatedStore)?
     }

@@ -151,7 +151,7 @@ package struct BodyDecoder: Sendable {
         return try decoded(checked, kind, doubled)
     }
 
-    /// Duplicate keys in a YAML text make one error, but a warning for each line.
+    /// The warnings for these problems. Duplicate keys in YAML form one error, but a warning for each line.
     package static func warnings(of problems: [String]) -> [String] {
         problems.flatMap { problem -> [String] in
             for prefix in ["error converting YAML to JSON: ", ""] {
@@ -177,8 +177,8 @@ package struct BodyDecoder: Sendable {
         return JSONOutline.problems(duplicates: doubled.keys, unknown: unknown, in: doubled.text)
     }
 
-    /// Free-form members (a ControllerRevision's data) with their keys sorted, as upstream stores objects that it has
-    /// built itself; a client's own JSON keeps its order.
+    /// Sorts the keys of free-form members (a ControllerRevision's data), as upstream does in objects that it has built
+    /// itself. A client's own JSON keeps its order.
     package func sortingFreeForm(_ given: JSON, _ kind: GroupVersionKind, unlessSameAs old: JSON? = nil) -> JSON {
         var object = given
         for field in schema.type(of: kind)?.fields ?? [] {

@@ -5,7 +5,7 @@
 package struct MediaType: Sendable, Hashable {
     package var type: String
     package var parameters: [String: String]
-    /// Thousandths.
+    /// The quality value (`q`) in thousandths.
     var quality: Int = 1000
 
     package init?(_ text: some StringProtocol) {

@@ -67,7 +67,7 @@ extension ReplicatedStore {
 
 /// Turns errors of the store into answers to clients.
 package enum StoreRefusal {
-    /// Nothing was proposed or read: another master may do it.
+    /// The error without a leader. Nothing was proposed or read, so the client may try another master.
     private static var noLeader: StatusError {
         var error = Status.serviceUnavailable("no leader: the control plane has no quorum now; nothing was written")
         error.isUnexecuted = true

@@ -7,7 +7,7 @@ enum AutoscalerConversion {
     private static let prefix = "autoscaling.alpha.kubernetes.io/"
     private static let cpuDefault: JSON = 80
 
-    /// v2 → v1.
+    /// Converts an autoscaler from v2 to v1.
     static func toFirst(_ given: JSON) -> JSON {
         var object = given
         object["apiVersion"] = "autoscaling/v1"
@@ -38,7 +38,7 @@ enum AutoscalerConversion {
         return object
     }
 
-    /// v1 → v2.
+    /// Converts an autoscaler from v1 to v2.
     static func toSecond(_ given: JSON) -> JSON {
         var object = given
         object["apiVersion"] = "autoscaling/v2"
@@ -83,7 +83,7 @@ enum AutoscalerConversion {
         return type.prefix(1).lowercased() + type.dropFirst()
     }
 
-    /// `side` is `target` in a spec, `current` in a status.
+    /// Converts a metric to its v1 form. `side` is `target` in a spec, `current` in a status.
     private static func oldMetric(_ metric: JSON, _ side: String) -> JSON {
         let name = source(metric)
         guard var source = metric[name] else { return metric }

@@ -8,7 +8,7 @@ import KVCore
 extension StoredObject {
     /// The format and the size of the JSON (4 bytes LE); the header of an uncompressed value follows.
     static let compressedHeaderBytes = 5
-    /// Smaller JSON is not worth the time.
+    /// The size from which JSON is compressed; smaller values are not worth the time.
     private static let compressedTextBytesMin = 2 << 10
     /// Bounds the memory that a damaged value can ask for.
     static let compressedTextBytesMax = 16 << 20

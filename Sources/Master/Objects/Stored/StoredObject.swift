@@ -117,7 +117,7 @@ package struct StoredObject: Sendable {
         return custom.converted(tree)
     }
 
-    /// `{"kind":...,"apiVersion":...,"metadata":...}`.
+    /// Writes the whole object: `{"kind":...,"apiVersion":...,"metadata":...}`.
     package func writeObject(_ kind: GroupVersionKind, into buffer: inout ByteBuffer, revision: Revision? = nil) {
         buffer.writeKind(kind.kind, kind.apiVersion)
         buffer.writeStaticString(",")
@@ -131,7 +131,7 @@ extension StoredObject {
         "deletionGracePeriodSeconds",
         "labels", "annotations", "ownerReferences", "finalizers", "managedFields"
     ]
-    /// Members of metadata as answers show them.
+    /// The order of the metadata's members in responses.
     package static let answerOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
 
     /// The value to store for an object; selfLink and resourceVersion are not kept. `version`: that of a custom
@@ -207,7 +207,7 @@ extension Int64 {
 extension ByteBuffer {
     mutating func writeDecimal(_ value: Int64) { value.withDecimalDigits { writeBytes($0) } }
 
-    /// `{"kind":"K","apiVersion":"V"` without a closing brace.
+    /// Writes `{"kind":"K","apiVersion":"V"`, without a closing brace.
     package mutating func writeKind(_ kind: String, _ apiVersion: String) {
         writeStaticString("{\"kind\":\"")
         writeString(kind)

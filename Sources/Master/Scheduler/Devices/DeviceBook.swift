@@ -15,7 +15,7 @@ package struct DeviceBook: Sendable {
     /// Pools whose slices all belong to one node.
     private var local: [String: Set<PoolID>] = [:]
     private var shared: Set<PoolID> = []
-    /// Claims that use a device alone.
+    /// The number of claims that use each device exclusively.
     private var users: [DeviceID: Int] = [:]
     /// The capacity that claims take of a device that they share.
     private var amounts: [DeviceID: [String: Quantity]] = [:]

@@ -44,11 +44,11 @@ struct DeviceWish: Sendable {
     var selectors: [String]
     /// The number of devices; nil for all devices that match.
     var count: Int?
-    /// Devices that others use are allowed, and stay free for others.
+    /// Whether this is admin access, which may use devices that others use and leaves them free for others.
     var isAdmin: Bool
     var tolerations: [JSON]
     var tolerated: [Toleration]
-    /// Amounts of a device's capacity.
+    /// The requested amounts of a device's capacity.
     var amounts: [String: Quantity]
 
     init(_ tree: JSON, name: String) {
@@ -67,7 +67,7 @@ struct DeviceWish: Sendable {
 struct DeviceRequest: Sendable {
     var name: String
     var alternatives: [DeviceWish]
-    /// Written as a list of alternatives, of which earlier ones are better.
+    /// Whether the request is a list of alternatives, in order of preference.
     var isList: Bool
 
     init(_ tree: JSON) {
@@ -107,7 +107,7 @@ package struct DeviceAllocation: Sendable {
     struct Device: Sendable {
         var id: DeviceID
         var isAdmin: Bool
-        /// Other claims may have a part of the device too.
+        /// Whether other claims may have a share of the device too.
         var isShared: Bool
         var amounts: [String: Quantity]
     }
@@ -115,7 +115,7 @@ package struct DeviceAllocation: Sendable {
     var devices: [Device]
     /// The nodes that reach them; nil: all.
     var places: [NodeTerm]?
-    /// Drivers must prepare some of them before a pod is bound.
+    /// Whether drivers must prepare some of the devices before a pod is bound.
     var needsTime = false
 
     init(_ tree: JSON) {

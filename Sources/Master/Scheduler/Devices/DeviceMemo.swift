@@ -6,7 +6,7 @@ import Synchronization
 /// Why devices cannot be chosen.
 struct DeviceProblem: Error, Sendable {
     var message: String
-    /// Other nodes may still have devices; without this the request itself is at fault, and no node takes the pod.
+    /// Whether the problem concerns only this node. Otherwise the request itself is at fault, and no node fits.
     var isLocal = false
     /// The search on this node has looked at as many devices as it may.
     var isOutOfTime = false
@@ -22,7 +22,7 @@ final class DeviceMemo: Sendable {
 
     private struct State {
         var steps = stepsMax
-        /// Nodes that were not searched yet.
+        /// The number of nodes that have not been searched yet.
         var nodes: Int
         /// The steps that are left for each node whose search has begun.
         var shares: [String: Int] = [:]

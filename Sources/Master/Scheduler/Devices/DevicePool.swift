@@ -28,7 +28,7 @@ final class DevicePool: Sendable {
     let slices: [DeviceSlice]
     /// The shared counters, by counter set and counter name.
     let counters: [String: [String: Quantity]]
-    /// Devices that need time before a pod can use them are tried last.
+    /// Whether the pool has devices that need time before a pod can use them. These are tried last.
     let isSlow: Bool
 
     /// `slices` are all slices of the pool, of any generation.

@@ -46,7 +46,7 @@ struct DeviceSearch {
     private var pools: [PoolID: DevicePool] = [:]
     private var choices: [[DeviceChoice]]
     private var groups: [[DeviceGroup]]
-    /// Devices chosen so far, by the places of the claims.
+    /// The devices chosen so far, each with the indexes of its claims.
     private var taken: [DeviceID: [Int]] = [:]
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var counters = CounterBook()

@@ -101,7 +101,7 @@ package final class DeviceSlice: Sendable {
     let revision: String
     let pool: PoolID
     let generation: Int64
-    /// Slices of the whole pool.
+    /// The number of slices in the whole pool.
     let count: Int64
     let place: DevicePlace
     let devices: [SchedulingDevice]

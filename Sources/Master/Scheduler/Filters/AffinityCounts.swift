@@ -11,7 +11,7 @@ package struct AffinityCounts: Sendable {
     private let antiTerms: [PodTerm]
     /// For each affinity term, the counts of the pods that match all affinity terms.
     private var wanted: [Counts]
-    /// Pods that match all affinity terms and are in a domain.
+    /// The number of pods that match all affinity terms and are in a domain.
     private var attracting = 0
     /// For each anti-affinity term, the counts of the pods that match it.
     private var unwanted: [Counts]
@@ -52,10 +52,10 @@ package struct AffinityCounts: Sendable {
         }
     }
 
-    /// No term concerns this pod.
+    /// Whether no term concerns this pod.
     var isTrivial: Bool { terms.isEmpty && antiTerms.isEmpty && forbidden.isEmpty }
 
-    /// Another pod came to a node or left it.
+    /// Updates the counts when `other` is added to a node or removed from it.
     mutating func change(
         _ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode,
         _ namespaceLabels: [String: [String: String]], by sign: Int

@@ -7,7 +7,7 @@ import API
 /// Why a node was refused.
 package struct Refusal: Sendable, Hashable {
     package var reasons: [String]
-    /// Removing other pods from the node would not help.
+    /// Whether the node would not fit even after other pods were removed from it.
     package var isHopeless: Bool
     /// The pod itself is at fault: no other node is tried.
     package var isFault = false

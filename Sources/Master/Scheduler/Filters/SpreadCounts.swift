@@ -57,7 +57,7 @@ package struct SpreadCounts: Sendable {
         }
     }
 
-    /// Another pod came to a node that may take `pod`, or left it.
+    /// Updates the counts when `other` is added to a node that may take `pod`, or removed from it.
     mutating func change(_ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode, by sign: Int64) {
         guard other.namespace == pod.namespace, constraint.counts(other), constraint.includes(node, for: pod),
             let value = node.labels[constraint.topologyKey]

@@ -3,8 +3,8 @@
 import API
 
 extension Scores {
-    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (Kubernetes'
-    /// default).
+    /// Scores nodes by the pod's soft spread constraints. Without any constraints, pods of one controller spread over
+    /// hosts and zones (Kubernetes' default).
     func spreading() -> [Int64]? {
         let all = pod.constraints?.spread ?? []
         guard !all.isEmpty else { return siblings() }
@@ -37,7 +37,7 @@ extension Scores {
         return Self.inverted(penalties, takesPart)
     }
 
-    /// Pods of the same controller: a host counts with a skew of 3, a zone with one of 5.
+    /// Scores nodes by the pods of the same controller, with a maximum skew of 3 for hosts and 5 for zones.
     private func siblings() -> [Int64]? {
         guard !pod.controllerUID.isEmpty, let siblings = snapshot.siblings[pod.controllerUID] else { return nil }
         var byZone: [Int: Int64] = [:]

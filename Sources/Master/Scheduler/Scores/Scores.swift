@@ -6,7 +6,7 @@ import API
 /// Scores of the feasible nodes for one pod.
 struct Scores {
     let pod: SchedulingPod
-    /// Slots of the snapshot.
+    /// The nodes to score, as slots of the snapshot.
     let nodes: [Int]
     let snapshot: Snapshot
 
@@ -71,7 +71,7 @@ struct Scores {
         return 50 + (50 + evenness(pod.requests.milliCPU, pod.requests.memory) - evenness(0, 0)) / 2
     }
 
-    /// Fewer taints of effect PreferNoSchedule that the pod does not tolerate are better.
+    /// Scores nodes by their untolerated PreferNoSchedule taints; fewer are better.
     private func tolerance() -> [Int64]? {
         guard nodes.contains(where: { snapshot.rooms[$0].isAvoided }) else { return nil }
         let counts = nodes.map { slot in

@@ -35,7 +35,7 @@ struct PodProfile: Sendable, Hashable {
 
 /// Equivalent pods, and the nodes that they are on.
 struct PodGroup: Sendable {
-    /// Any of them.
+    /// Any one of the group's pods.
     var sample: SchedulingPod
     /// The number of the group's pods, by node slot.
     var places: [Int: Int] = [:]

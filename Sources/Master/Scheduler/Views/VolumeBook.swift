@@ -87,7 +87,7 @@ package struct SchedulingStorageClass: Sendable, Hashable {
     var waits: Bool
     var provisions: Bool
     var provisioner: String
-    /// Labels of nodes where volumes can be made; any of them, none: everywhere.
+    /// The topologies in which volumes can be created; a node must match one. Empty for everywhere.
     var places: [[MatchExpression]]
 
     package init(_ tree: JSON) {
@@ -152,9 +152,9 @@ package struct VolumeBook: Sendable {
     /// The attachment limits by node.
     package var limits: [String: AttachLimits] = [:]
     package var rooms: [String: VolumeRoom] = [:]
-    /// Drivers, and whether they say how much room they have.
+    /// Whether each driver reports its storage capacity.
     package var drivers: [String: Bool] = [:]
-    /// Pods on nodes that use a claim.
+    /// The number of scheduled pods that use each claim.
     private(set) var users: [String: Int] = [:]
 
     /// The share of a driver's limit that a claim takes; nil: no driver attaches its volume.

@@ -16,7 +16,7 @@ package protocol ClientConnectionOwner: AnyObject, Sendable {
     func released(_ connection: any ClientConnection)
     /// The connection takes no more calls.
     func retired(_ connection: any ClientConnection)
-    /// HTTP/2: how many streams the peer allows.
+    /// Reports how many HTTP/2 streams the peer allows.
     func learned(_ connection: any ClientConnection, streamsMax: Int)
     /// The call could not be completed before its response began.
     func failed(_ call: ClientCall, _ error: HTTPClientError, wasSent: Bool)

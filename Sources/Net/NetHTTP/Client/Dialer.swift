@@ -12,7 +12,7 @@ struct DialKey: Hashable, Sendable {
     let tls: ClientTLS?
     /// Offer HTTP/1.1 only.
     let http1Only: Bool
-    /// Requests that come after a new identity take connections that show it.
+    /// The generation of the client's TLS identity, so that requests after a change use connections with the new one.
     private let identity: Int
 
     init(endpoint: HTTPEndpoint, tls: ClientTLS?, http1Only: Bool) {

@@ -169,7 +169,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
         pingTimer?.start(configuration.pingTimeout)
     }
 
-    /// No new calls; those in progress continue.
+    /// Stops accepting new calls; those in progress continue.
     private func retire() {
         guard !isRetired else { return }
         isRetired = true

@@ -79,7 +79,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
         }
     }
 
-    /// `:authority` comes from the Host header, which may stand anywhere.
+    /// Moves the pseudo headers to the front. `:authority` comes from the Host header, which may be anywhere.
     private func sortedPseudoFirst(_ fields: HPACKHeaders) -> HPACKHeaders {
         var sorted = HPACKHeaders()
         for (name, value, _) in fields where name.hasPrefix(":") { sorted.add(name: name, value: value) }

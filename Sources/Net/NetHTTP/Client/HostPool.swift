@@ -24,7 +24,8 @@ struct HostPool {
     private(set) var http2: [HTTP2Entry] = []
     private(set) var dialing = 0
     private(set) var waiting: [ClientCall] = []
-    /// Unknown until the first connection: then only one is dialled at a time, since HTTP/2 needs no more.
+    /// Whether the host is known to speak HTTP/1.1. Until then only one connection is dialled at a time, since HTTP/2
+    /// needs no more.
     private var isHTTP1 = false
 
     init(_ configuration: HTTPClientConfiguration) {

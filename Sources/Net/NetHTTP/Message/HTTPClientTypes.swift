@@ -64,10 +64,10 @@ package struct HTTPClientConfiguration: Sendable {
     /// An unused connection is closed after this.
     package var idleTimeout: TimeAmount = .seconds(90)
     package var connectionsPerHostMax = 64
-    /// Calls that wait for a connection of one host.
+    /// The limit on the calls that wait for a connection to one host.
     package var waitersPerHostMax = 4096
     package var streamsPerConnectionMax = 256
-    /// Body bytes of one response that wait for their reader before reading stops.
+    /// The limit on the body bytes of one response that wait for their reader. Above it, reading stops.
     package var bodyBufferBytesMax = 256 << 10
     package var responseBytesMax = 64 << 20
     package var headerBytesMax = 1 << 20
@@ -195,7 +195,7 @@ package struct HTTPClientResponse: Sendable {
     package var status: Int
     package var headers: HTTPHeaders
     package var body: ByteBuffer
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
 
     package func header(_ name: String) -> String? { headers.first(name: name) }
@@ -205,7 +205,7 @@ package struct HTTPClientResponse: Sendable {
 package struct HTTPClientStream: Sendable {
     package var status: Int
     package var headers: HTTPHeaders
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
     /// Chunks as they arrive; the server is not read while no task takes them. Dropping or cancelling it ends the
     /// request.

@@ -19,7 +19,7 @@ package struct HTTPRequest: Sendable {
     package var body: ByteBuffer
     /// The body while it arrives, for a service that asked for it (`HTTPService.streamsBody`); `body` is empty then.
     package var bodyStream: HTTPBodyStream?
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
     package var remoteAddress: String
     /// The verified leaf certificate; nil when none was shown or it was refused.

@@ -62,7 +62,7 @@ package final class MetricFamily: Sendable {
         var buckets: [UInt64] = []
     }
 
-    /// Series of one family; further label values are dropped.
+    /// The maximum number of series in one family; further label values are dropped.
     package static let seriesMax = 10_000
 
     package let name: String

@@ -41,7 +41,7 @@ package final class SPDYStream: Sendable {
         session.write(.data(stream: id, isLast: isLast, rest))
     }
 
-    /// Half-close.
+    /// Closes the sending side of the stream.
     package func finishSending() { send(ByteBuffer(), isLast: true) }
 
     package func reset() {
@@ -106,7 +106,7 @@ package final class SPDYSession: Sendable {
         var closeCallbacks: [@Sendable () -> Void] = []
     }
 
-    /// Data of one frame.
+    /// The maximum size of one frame's data.
     static let dataBytesMax = 64 << 10
     static let streamsMax = 256
 
@@ -228,7 +228,8 @@ package final class SPDYSession: Sendable {
         }
     }
 
-    /// Nothing needs the peer's headers, but later blocks can be read only after this one.
+    /// Decompresses and discards a header block. The peer's headers are not needed, but later blocks depend on this
+    /// one.
     private func pass(_ id: UInt32, _ isLast: Bool, _ block: ByteBuffer) {
         do throws(SPDYHeaderError) {
             _ = try coder.value.decompress(block)

@@ -9,7 +9,7 @@ import Synchronization
 /// Stands first in a listener's pipeline.
 final class Arrivals: ChannelInboundHandler, Sendable {
     typealias InboundIn = NIOAny
-    /// Accepted connections that the server does not know yet.
+    /// The number of accepted connections that the server does not know yet.
     private let waiting = Atomic(0)
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

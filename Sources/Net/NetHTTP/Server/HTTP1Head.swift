@@ -57,7 +57,7 @@ extension ByteBuffer {
         writeStaticString("\r\n")
     }
 
-    /// Control characters become spaces.
+    /// Writes the text with control characters replaced by spaces.
     private mutating func writeOneLine(_ text: String) {
         if text.utf8.contains(where: { $0 < 0x20 && $0 != 9 }) {
             writeBytes(text.utf8.map { $0 < 0x20 ? 0x20 : $0 })

@@ -54,7 +54,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     var active: Active?
     var context: ChannelHandlerContext?
     private var timer: PhaseTimer?
-    /// Runs while the client is slow to read its answer.
+    /// The timer that runs while the client is slow to read its response.
     private var stallTimer: PhaseTimer?
     /// The number of writes that the socket took, and that number when the timer was set.
     var writesDone = 0

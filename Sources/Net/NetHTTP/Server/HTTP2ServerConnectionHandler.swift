@@ -20,7 +20,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
     private let idleTimeout: TimeAmount
     private let writeTimeout: TimeAmount
     private var streams: [ObjectIdentifier: HTTP2ServerStreamHandler] = [:]
-    /// Runs while streams are open.
+    /// The timer that runs while streams are open.
     private var sweep: PhaseTimer?
     private var isStopping = false
     /// The client has seen GOAWAY: it opens no more streams.

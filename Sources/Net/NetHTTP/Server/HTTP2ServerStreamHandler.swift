@@ -342,7 +342,7 @@ extension HTTP2ServerStreamHandler: ResponseSink {
     }
 }
 
-/// Line breaks in a header value become spaces.
+/// Replaces the line breaks and other control characters in a header value with spaces.
 func singleLine(_ value: String) -> String {
     guard value.utf8.contains(where: { $0 < 0x20 && $0 != 9 }) else { return value }
     return String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)

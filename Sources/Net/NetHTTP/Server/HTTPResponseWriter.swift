@@ -43,7 +43,7 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.head(status: status, headers: headers), bytes: 0)
     }
 
-    /// More of a streamed answer; flushed once per event-loop tick.
+    /// Appends to a streamed response. Writes are flushed once per event-loop tick.
     package func write(_ bytes: ByteBuffer) {
         guard bytes.readableBytes > 0 else { return }
         enqueue(.data(bytes), bytes: bytes.readableBytes)

@@ -54,12 +54,13 @@ package struct HTTPServerConfiguration: Sendable {
     package var unknownBodyBytesMax = 4 << 20
     /// A client that reads nothing of its answer for this long is disconnected.
     package var writeTimeout: TimeAmount = .seconds(60)
-    /// Concurrent HTTP/2 streams of one connection.
+    /// The limit on the concurrent HTTP/2 streams of one connection.
     package var streamsMax = 1000
     /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
     /// hosts together twice that.
     package var connectionsMax = 10_000
-    /// HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds: Go clients send many.
+    /// The limit on the HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds. Go clients send
+    /// many.
     package var controlFramesMax = 100_000
     /// The number of unsent bytes above which `HTTPResponseWriter.isWritable` is false.
     package var writeHighWatermarkBytes = 64 << 10

@@ -114,7 +114,7 @@ extension PodExecutor {
         return reference.flatMap { $0.split(separator: "://").last.map(String.init) }
     }
 
-    /// Texts that an earlier container of the pod left in a volume.
+    /// Reads the environment files that an earlier container of the pod left in a volume.
     private func environmentFiles(
         _ container: JSON, _ ready: [String: ReadyVolume]
     ) async throws -> [FileName: String] {
@@ -137,7 +137,7 @@ extension PodExecutor {
         return try await runtime.abilities().of(try await handler(of: pod)).mountsReadOnlyRecursively
     }
 
-    /// Volumes of this container that show an image. The runtime mounts them where it can.
+    /// Prepares this container's image volumes. The runtime mounts them where it can.
     private func imageVolumes(
         _ spec: ContainerSpec, _ sandbox: SandboxConfig, _ context: PodContext
     ) async throws -> [String: ReadyVolume] {
@@ -182,7 +182,7 @@ extension PodExecutor {
         }
     }
 
-    /// /etc/hosts and the file for the termination message.
+    /// Adds the mounts of /etc/hosts and of the file for the termination message.
     private func addOwnMounts(
         _ spec: ContainerSpec, _ attempt: UInt32, _ context: PodContext, _ mounts: inout [ContainerMount]
     ) throws(FileError) {

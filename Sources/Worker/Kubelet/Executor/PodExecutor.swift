@@ -343,7 +343,8 @@ package final class PodExecutor: Sendable {
         tell(context, nil, true, "BandwidthNotLimited", message)
     }
 
-    /// Other handlers may have another driver, which is no fault of the node.
+    /// Starts a sandbox. Only the default handler's result says anything about the node's cgroup driver, since other
+    /// handlers may use another.
     private func run(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
         do throws(RuntimeError) {
             let id = try await runtime.runSandbox(config, handler: handler)

@@ -194,7 +194,7 @@ package struct ProbeExecutor: Sendable {
         return "Get \"\(url)\": \(why)"
     }
 
-    /// grpc.health.v1.Health/Check.
+    /// Probes a container with `grpc.health.v1.Health/Check`.
     private func health(_ host: String, _ port: Int, _ service: String, _ seconds: Int64) async -> ProbeResult {
         let channel = GRPCChannel(target: .tcp(host: host, port: port, tls: nil), group: group)
         var request = ProtobufWriter()

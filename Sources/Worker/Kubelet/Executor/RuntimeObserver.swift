@@ -26,7 +26,7 @@ final class RuntimeObserver: Sendable {
         self.messages = messages
     }
 
-    /// Everything, by pod uid.
+    /// All of this node's sandboxes and containers, by pod uid.
     func look() async throws(RuntimeError) -> [String: PodSeen] {
         let sandboxes = try await runtime.sandboxes().filter { $0.annotations[PodLabels.node] == nodeName }
         let containers = try await runtime.containers().filter { $0.annotations[PodLabels.node] == nodeName }

@@ -7,9 +7,9 @@ import System
 package struct PulledImages: Sendable {
     private static let bytesMax = 1 << 20
     private let directory: String
-    /// Names whose pull has begun: after a crash their images count as pulled here.
+    /// The directory that records the pulls that have begun. After a crash their images count as pulled here.
     private let begun: String
-    /// Notes about pulls of this kubelet.
+    /// The paths of the records of this process's own running pulls.
     private var running: Set<String> = []
 
     package init(rootDirectory: String) {
@@ -43,8 +43,8 @@ package struct PulledImages: Sendable {
 
     // MARK: pulls under way
 
-    /// Notes that a pull has begun, and returns the note's path: pods with different credentials pull one image each
-    /// for itself.
+    /// Records that a pull has begun, and returns the record's path. Pods with different credentials pull the same
+    /// image separately, each with its own record.
     package mutating func begin(_ name: String) throws(FileError) -> String {
         try Files.makeDirectory(begun, isDurable: true)
         let hash = String(FNV.hash(name.utf8), radix: 16)

@@ -11,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far more than pods, probes and polls can have in flight together.
+    /// The mailbox's capacity: far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
@@ -342,7 +342,7 @@ package final class KubeletLoop: Sendable {
 }
 
 extension KubeletLoop.Message {
-    /// Probes and timers, which are frequent, change no pod's labels and no address.
+    /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
     fileprivate var mayChangeNetworks: Bool {
         switch self {
         case .news, .seen: true

@@ -58,7 +58,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// `/exec/{namespace}/{pod}/{container}`, where a uid may be before the container.
+    /// Parses a path such as `/exec/{namespace}/{pod}/{container}`, where a uid may precede the container.
     private static func container(_ parts: [String]) -> KubeletRoute? {
         if parts.first == "portForward", parts.count == 3 || parts.count == 4 {
             return .portForward(namespace: parts[1], pod: parts[2])

@@ -14,7 +14,7 @@ final class PortForwardBridge: Sendable {
 
     private let session: SPDYSession
     private let pairs: [Pair]
-    /// Ports whose connection still stands.
+    /// The number of ports whose connection is still open.
     private let open: Mutex<Int>
 
     /// Opens the streams; nil when the session is closed already.

@@ -43,7 +43,7 @@ final class ClaimMetrics: Sendable {
     private struct State {
         var measuredAt: Nanoseconds?
         var shown: Set<[String]> = []
-        /// The volumes whose server has not answered yet.
+        /// The claims whose measurement has not returned yet, for example because their server does not answer.
         var waiting: Set<[String]> = []
     }
     private let families: [MetricFamily]

@@ -3,7 +3,7 @@ import Glibc
 import System
 
 package struct DirectoryUsage: Sendable, Equatable {
-    /// Files with several names of which each is known; further ones count once for each name.
+    /// The limit on the hard-linked files that are remembered. Further ones count once for each name.
     private static let linkedMax = 1 << 20
 
     package var bytes: Int64 = 0

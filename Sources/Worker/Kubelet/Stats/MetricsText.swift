@@ -21,7 +21,7 @@ struct MetricsText {
     }
 
     struct Sample {
-        /// `{a="b"}`, or nothing.
+        /// The formatted labels, `{a="b"}`; empty if there are none.
         var labels: String
         var value: String
         /// The wall-clock time of the sample; nil for the time of the scrape.

@@ -38,7 +38,7 @@ package struct ContainerUsage: Sendable {
     package var image = ""
     package var startedAt: Nanoseconds = 0
     package var group = GroupUsage()
-    /// Billionths of a core, over the last seconds.
+    /// The recent CPU usage in billionths of a core.
     package var cpuRate: Int64?
     /// The writable layer.
     package var rootBytes: Int64?
@@ -115,7 +115,7 @@ package struct NodeStats: Sendable {
     package var swapFreeBytes: Int64 = 0
     package var group = GroupUsage()
     package var interfaces: [InterfaceUsage] = []
-    /// Groups of classes, by path.
+    /// The usage of the QoS classes' cgroups, by path.
     package var classes: [(path: String, usage: GroupUsage)] = []
     package var nodeFS = FileSystemUsage()
     package var imageFS = FileSystemUsage()

@@ -11,9 +11,9 @@ import System
 
 package final class StatsCollector: Sendable {
     private static let freshFor: Nanoseconds = .second
-    /// Rates need figures that are at least this far apart.
+    /// The minimum time between the two samples of a rate.
     private static let rateOver: Nanoseconds = .seconds(5)
-    /// Walking through volumes costs the disk.
+    /// How long the usage of volumes is cached, because measuring it loads the disk.
     private static let volumesFreshFor: Nanoseconds = .seconds(60)
 
     private struct Sample {
@@ -114,7 +114,7 @@ package final class StatsCollector: Sendable {
         }
     }
 
-    /// Billionths of a core between two samples; the last rate while they are too near.
+    /// The CPU rate between two samples in billionths of a core, or the last rate if they are too close together.
     private func rate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
         state.withLock { state in
             guard let old = state.samples[path], nanoseconds >= old.cpuNanoseconds else {

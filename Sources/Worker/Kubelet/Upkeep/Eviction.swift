@@ -25,7 +25,7 @@ package struct Eviction: Sendable {
         package var victims: [Victim] = []
         /// The resource that the node lacks, if any.
         package var shortage: String?
-        /// Unused images must go before any pod.
+        /// Whether unused images must be removed before any pod is evicted.
         package var wantsFewerImages = false
     }
 
@@ -103,7 +103,8 @@ package struct Eviction: Sendable {
 
     // MARK: the order
 
-    /// First the pods that use more than they asked for, then those of low priority, then those most above it.
+    /// The pods in eviction order: first those that use more than they requested, then by low priority, then by the
+    /// largest excess.
     private static func ranked(_ pods: [PodUsage], _ signal: EvictionThresholds.Signal) -> [PodUsage] {
         func excess(_ pod: PodUsage) -> Int64 {
             switch signal {

@@ -87,7 +87,7 @@ package final class Housekeeping: Sendable {
         return isAnyGone
     }
 
-    /// Images that containers were made of, and those that volumes of living pods show.
+    /// The images that containers were created from, and those that living pods use as volumes.
     private func usedImages() async throws(RuntimeError) -> Set<String> {
         var used = Set(try await executor.runtime.containers().map(\.imageReference))
         let shown = await loop.ask { pods in

@@ -55,7 +55,7 @@ package struct AddressGroup: Sendable {
     /// The families of which the others know addresses that this worker can serve.
     private var told: Set<IPFamily> = []
 
-    /// Listens first: a worker that knows no others would take every address.
+    /// The group starts by only listening, because a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
         listensUntil = now + Self.silenceMilliseconds
@@ -84,7 +84,8 @@ package struct AddressGroup: Sendable {
         peers[source] = peer.entries.isEmpty ? nil : peer
     }
 
-    /// Another worker has or had the address, so other machines may have cached its MAC.
+    /// Repeats the announcements of an address that another worker has or had, since other machines may have cached
+    /// that worker's MAC.
     private mutating func announceAgain(_ address: IPAddress) {
         guard held[address] != nil else { return }
         held[address] = Self.announcementsMax

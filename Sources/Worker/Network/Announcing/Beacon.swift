@@ -13,7 +13,7 @@ package struct Beacon: Hashable, Sendable {
     private static let mark: [UInt8] = Array("Tern".utf8)
     /// The format version, which follows the marker: addresses have 4 bytes in the first, and 16 in the second.
     private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
-    /// Mark, form, preference, two addresses, a count.
+    /// The size of a beacon's head: mark, form, preference, two addresses and a count.
     private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
 
     package struct Entry: Hashable, Sendable {

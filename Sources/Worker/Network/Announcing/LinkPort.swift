@@ -12,7 +12,7 @@ package struct NetworkDevice: Hashable, Sendable {
 
 /// Owned by one thread.
 package final class LinkPort {
-    /// Frames that are read in one go, so that a flood does not keep the reader from sending.
+    /// The limit on the frames that are read in one go, so that a flood does not keep the reader from sending.
     static let framesMax = 2000
     private let device: NetworkDevice
     private let arp: Int32

@@ -6,10 +6,10 @@ enum NeighbourDiscovery {
     static let etherType: UInt16 = 0x86dd
     private static let (solicitation, advertisement): (UInt8, UInt8) = (135, 136)
     private static let protocolNumber: UInt8 = 58
-    /// Routers lower it, so that a message with 255 is from this network.
+    /// The hop limit. Routers lower it, so a message that still has 255 is from this network.
     private static let hopLimit: UInt8 = 255
     private static let headerBytes = 40
-    /// Type, code, checksum, flags, target address.
+    /// The size of a message's fixed part: type, code, checksum, flags and target address.
     private static let messageBytes = 24
 
     private static func address(_ first: [UInt8], _ last: [UInt8]) -> IPAddress {
@@ -76,7 +76,7 @@ enum NeighbourDiscovery {
         }
     }
 
-    /// 0 for a message that has its checksum.
+    /// The ICMPv6 checksum. It is 0 for a message that already contains its correct checksum.
     private static func checksum(
         _ source: IPAddress, _ destination: IPAddress, _ body: ArraySlice<UInt8>
     ) -> UInt16 {

@@ -55,7 +55,7 @@ package struct NeighbourPacket: Hashable, Sendable {
 
 enum ARP {
     static let etherType: UInt16 = 0x0806
-    /// Ethernet, IPv4, and the lengths of their addresses.
+    /// The fixed start of an ARP packet: Ethernet, IPv4, and the lengths of their addresses.
     static let form: [UInt8] = [0, 1, 8, 0, 6, 4, 0]
     static let bytesCount = 28
 }

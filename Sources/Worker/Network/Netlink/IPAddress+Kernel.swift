@@ -19,8 +19,8 @@ extension IPAddress {
     /// The address as it is written before a port: in brackets if it is IPv6.
     package var host: String { description.bracketed }
 
-    /// Addresses that mean something else on each machine or link: unspecified ones, loopback, link-local, multicast,
-    /// and IPv4 addresses above these. No Service and no endpoint may have one.
+    /// Whether the address means something else on each machine or link: unspecified, loopback, link-local, multicast,
+    /// or IPv4 above multicast. No Service and no endpoint may have one.
     package var isSpecial: Bool {
         if let v4 { return v4 >> 24 == 0 || v4 >> 28 >= 14 || isLoopback || isLinkLocal }
         return isUnspecified || isLoopback || isLinkLocal || isMulticast

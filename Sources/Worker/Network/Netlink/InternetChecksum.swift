@@ -2,7 +2,7 @@
 import API
 
 enum InternetChecksum {
-    /// 0 for bytes that have their checksum.
+    /// The checksum of `bytes`. It is 0 if they already contain their correct checksum.
     static func of(_ bytes: [UInt8]) -> UInt16 {
         let all = bytes + (bytes.count % 2 == 0 ? [] : [0])
         var sum = stride(from: 0, to: all.count, by: 2).reduce(UInt32(0)) {

@@ -8,7 +8,7 @@ import Glibc
 package final class LinkLosses {
     private let descriptor: Int32
 
-    /// Losses from now on, in the caller's network namespace.
+    /// Starts watching for losses in the caller's network namespace.
     package init() throws(NetlinkError) {
         descriptor = socket(
             AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), NETLINK_ROUTE)

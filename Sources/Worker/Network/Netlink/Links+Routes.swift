@@ -67,8 +67,8 @@ extension Links {
         return request
     }
 
-    /// `origin` marks who set the route; `routes(origin:)` finds it again. `isOnLink`: the gateway is on the device
-    /// although no network there contains it.
+    /// Adds or replaces a route. `origin` marks who set it, so that `routes(origin:)` finds it again. With `isOnLink`,
+    /// the gateway is on the device although no network there contains it.
     func setRoute(_ route: LinkRoute, isOnLink: Bool, origin: UInt8) throws(NetlinkError) {
         try socket.execute(
             Self.route(

@@ -14,7 +14,8 @@ package struct ChainPlace: Hashable, Sendable {
         (self.family, self.table, self.chain) = (family, table, chain)
     }
 
-    /// Numbers of `linux/netfilter.h`, whose other half contradicts the C library's headers.
+    /// The nftables name of a family number in `linux/netfilter.h`. That header cannot be imported, because it
+    /// conflicts with the C library's.
     static func family(_ number: UInt8) -> String? {
         [1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"][number]
     }
@@ -53,9 +54,9 @@ package struct TraceStep: Hashable, Sendable {
 }
 
 package final class RuleTrace {
-    /// Rules work while the packet is sent; a machine under load may need longer.
+    /// How long to wait for a trace. Rules run while the packet is sent, but a loaded machine may need longer.
     private static let waitMilliseconds: Int32 = 200
-    /// Traces of others may never end.
+    /// The time limit for following traces, since those of other programs may never end.
     private static let followMax: Duration = .seconds(3)
     /// The size of the receive buffer, enough for a few thousand steps. The kernel uses the memory only while steps are
     /// queued.

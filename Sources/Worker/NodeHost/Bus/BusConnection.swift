@@ -7,7 +7,7 @@ import System
 final class BusConnection {
     private static let answerMilliseconds: Int32 = 25_000
     private static let lineBytesMax = 1 << 12
-    /// Signals that wait to be read; a connection that gets more is given up.
+    /// The limit on unread signals; a connection that gets more is given up.
     private static let signalsMax = 1 << 10
 
     private let socket: Int32
@@ -17,8 +17,8 @@ final class BusConnection {
     /// The last file descriptor that was received and not taken yet; -1 if there is none.
     private var file: Int32 = -1
 
-    /// Connects to the socket at `path` and says who calls: this process's user. `isBus`: others are reached through
-    /// the socket; false for the socket of one service.
+    /// Connects to the socket at `path` and authenticates as this process's user. `isBus` is true for a message bus,
+    /// and false for the socket of a single service.
     init(_ path: String, isBus: Bool = true) throws {
         socket = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { throw FileError("socket", path) }

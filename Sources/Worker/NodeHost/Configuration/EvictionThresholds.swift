@@ -40,7 +40,7 @@ package struct EvictionThresholds: Sendable, Equatable {
             default: "DiskPressure"
             }
         }
-        /// Unused images could make room.
+        /// Whether the signal concerns a disk, so that removing unused images could help.
         package var isOfDisk: Bool { condition == "DiskPressure" }
     }
 

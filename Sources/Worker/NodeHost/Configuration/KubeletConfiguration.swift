@@ -15,7 +15,7 @@ package struct KubeletConfiguration: Sendable {
     package var rootDirectory = "/var/lib/kubelet"
     package var podLogsDirectory = "/var/log/pods"
     package var containerLogsDirectory = "/var/log/containers"
-    /// Shown to administrators under `/logs/`.
+    /// The directory that administrators can read under `/logs/`.
     package var systemLogsDirectory = "/var/log"
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
     /// Why pods have no network; nil: they have one.
@@ -35,14 +35,14 @@ package struct KubeletConfiguration: Sendable {
     package var makesPodCgroups = true
     /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package var groupDriver: GroupDriver?
-    /// systemd runs this machine.
+    /// Whether systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
     package var systemd = SystemdUnits()
     /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Labels beside `kubernetes.io/{hostname,os,arch}`, which the node gets where it lacks them.
     package var labels: [String: String] = [:]
-    /// `key=value:Effect` split up; set when the node is created.
+    /// The taints that the Node gets when it is created.
     package var taints: [(key: String, value: String, effect: String)] = []
     /// The CPUs that are never assigned exclusively; nil if containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
@@ -72,10 +72,10 @@ package struct KubeletConfiguration: Sendable {
     package var userIDs = UserRanges.everything
     /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
-    /// Shares of a disk that must stay free, and memory: below it pods are evicted.
+    /// The free memory and disk space below which pods are evicted.
     package var evictionThresholds = EvictionThresholds()
     package var sandboxImage = ""
-    /// Programs in `credentialPluginDirectory` that know who may pull which image.
+    /// The plugins in `credentialPluginDirectory` that provide credentials for image pulls.
     package var credentialPlugins: [CredentialPluginSettings] = []
     package var credentialPluginDirectory = ""
     package var programs = ProgramRunner.none

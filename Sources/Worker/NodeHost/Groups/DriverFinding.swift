@@ -15,7 +15,7 @@ package struct DriverFinding: Sendable {
     private let hasSystemd: Bool
     package private(set) var driver: GroupDriver?
     private var askedAt: Nanoseconds?
-    /// Neither the runtime nor the operator has named the driver.
+    /// Whether the driver is a guess, because neither the runtime nor the operator has named it.
     private var isGuess = false
     private var refusal: (text: String, at: Nanoseconds)?
 

@@ -3,7 +3,7 @@
 
 package struct GroupPressure: Sendable, Equatable {
     package struct Stall: Sendable, Equatable {
-        /// Percent of the last 10, 60 and 300 seconds.
+        /// The stalled share of the last 10, 60 and 300 seconds, in percent.
         package var averages = [0.0, 0.0, 0.0]
         package var microseconds: Int64 = 0
     }

@@ -5,7 +5,7 @@ import System
 /// The resource usage of a cgroup. Counters accumulate from its creation.
 package struct GroupUsage: Sendable, Equatable {
     package struct Disk: Sendable, Equatable {
-        /// `major:minor`.
+        /// The device number, `major:minor`.
         package var device: String
         package var readBytes: Int64 = 0
         package var writtenBytes: Int64 = 0

@@ -4,7 +4,7 @@ import API
 
 /// One line of a container's log file.
 package struct LogLine: Sendable, Equatable {
-    /// CRI-O writes UTC as `+00:00`; here it is `Z`, as with the other runtimes.
+    /// The line's timestamp. CRI-O's `+00:00` is replaced by `Z`, as the other runtimes write it.
     package var time: String
     package var stream: String
     package var isPartial: Bool

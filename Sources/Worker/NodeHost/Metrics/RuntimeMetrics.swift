@@ -29,7 +29,7 @@ package struct RuntimeMetrics: Sendable {
         durations.observe(seconds, labels)
     }
 
-    /// `run_podsandbox`, `create_container`
+    /// The metric label of a CRI method: `run_podsandbox`, `create_container`.
     package static func operation(_ method: String) -> String {
         var text = ""
         for character in method.replacing("PodSandbox", with: "Podsandbox") {

@@ -20,7 +20,7 @@ package struct Logind: Sendable {
 
     /// The socket of the system's message bus.
     package var bus: String
-    /// The location for additions to logind's settings.
+    /// The directory for drop-in files with logind's settings.
     package var settings: String
 
     package init(
@@ -70,7 +70,7 @@ package struct Logind: Sendable {
         return ShutdownDelay(file: file)
     }
 
-    /// Any local user can send such a signal, so only logind's counts.
+    /// Whether logind sent a signal. Any local user can send such a signal, so only logind's counts.
     private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
         let owner = try connection.callBus("GetNameOwner", .string(Self.service))
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text
@@ -78,7 +78,8 @@ package struct Logind: Sendable {
 
     package enum News: Sendable { case watching, shutdown, cancellation }
 
-    /// Tells that it watches, then when a shutdown begins and when it is called off. Returns once `isOver` says so.
+    /// Watches for shutdowns until `isOver` returns true. `tell` learns when watching has started, when a shutdown
+    /// begins and when one is cancelled.
     package func watch(isOver: () -> Bool, _ tell: (News) -> Void) throws {
         let connection = try BusConnection(bus)
         _ = try connection.callBus(

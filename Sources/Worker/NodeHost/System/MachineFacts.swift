@@ -16,12 +16,12 @@ package struct MachineFacts: Sendable, Equatable {
     package var hugePages: [String: Int64] = [:]
     package var reservedHugePages: [String: Int64] = [:]
     package var swapBytes: Int64 = 0
-    /// Process ids that the kernel gives.
+    /// The kernel's limit on process IDs.
     package var processesMax: Int64 = 32768
     package var diskBytes: Int64 = 0
     /// The storage that pods cannot request.
     package var reservedStorageBytes: Int64 = 0
-    /// Amounts that an operator keeps from all pods together.
+    /// The amounts that the operator reserves, which no pod may use.
     package var reserved = ReservedAmounts()
     package var machineID = ""
     package var systemUUID = ""
@@ -119,7 +119,7 @@ package struct Disk: Sendable, Equatable {
 /// Room on a file system in bytes and in files.
 package struct FileSystemRoom {
     package private(set) var disk: Disk
-    /// The bytes in use. They do not include the space that is reserved for root, which is not free either.
+    /// The bytes in use. Blocks that are reserved for root count neither as used nor as free.
     package var usedBytes: Int64
     package private(set) var inodes: Int64
     package var freeInodes: Int64

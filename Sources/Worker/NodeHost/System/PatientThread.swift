@@ -6,7 +6,7 @@ import Synchronization
 import System
 
 package enum PatientThread {
-    /// Operations that may hang together; beyond it new ones are refused.
+    /// The limit on the operations that may hang at once; beyond it new ones are refused.
     static let threadsMax = 64
     package static let secondsMax: Int64 = 110
 

@@ -7,7 +7,7 @@ package struct ProgramRunner: Sendable {
         package var arguments: [String]
         /// The program's standard input.
         package var input: [UInt8]
-        /// Beside the worker's own variables.
+        /// Variables in addition to the worker's own.
         package var environment: [String: String]
         package var seconds: Int
 

@@ -22,7 +22,7 @@ package final class ClaimDrivers: Sendable {
         var socket: String
     }
     private struct State {
-        /// Several sockets may register one driver while it is replaced; the last one counts.
+        /// The registrations by driver. There may be several while a driver is replaced; the last one counts.
         var drivers: [String: [Driver]] = [:]
         /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
         var wipes: [String: Nanoseconds] = ["": 0]

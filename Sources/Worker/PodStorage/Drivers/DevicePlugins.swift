@@ -19,7 +19,7 @@ package final class DevicePlugins: Sendable {
     private struct Plugin {
         var channel: GRPCChannel
         var options: PluginOptions
-        /// Follows its list of devices.
+        /// The task that follows the plugin's list of devices.
         var watch: Task<Void, Never>?
         /// Called when its list has ended and no other plugin has taken its place.
         var onLoss: @Sendable () -> Void = {}

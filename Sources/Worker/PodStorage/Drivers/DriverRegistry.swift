@@ -19,7 +19,7 @@ package final class DriverRegistry: Sendable {
     /// The interval for republishing drivers, in case the Node was deleted or its labels were changed.
     private static let announceEvery: Nanoseconds = .seconds(300)
     private static let pluginsMax = 256
-    /// Sockets may be in directories of their own.
+    /// The depth to which directories are searched for sockets.
     private static let depthMax = 3
 
     private struct Plugin {
@@ -37,7 +37,7 @@ package final class DriverRegistry: Sendable {
     private struct State {
         var plugins: [String: Plugin] = [:]
         var drivers: [String: Driver] = [:]
-        /// Drivers that left, as long as the API does not know.
+        /// The drivers that have left but are not yet removed from the API.
         var left: Set<String> = []
         var announceAt: Nanoseconds = 0
     }

@@ -11,7 +11,7 @@ package struct DriverVolume: Sendable, Equatable {
     /// Whether the volume is created and deleted with its pod.
     package var isEphemeral = false
     package var isReadOnly = false
-    /// Pods of one node at a time write to it.
+    /// Whether only the pods of one node at a time may write to the volume.
     var hasOneWriter = true
     package var use = VolumeUse()
     package var attributes: [String: String] = [:]

@@ -16,7 +16,7 @@ package final class PodCertificates: Sendable {
     private static let forgottenAfter: Nanoseconds = .seconds(600)
 
     package struct Credentials: Sendable, Equatable {
-        /// PKCS#8 in PEM.
+        /// The private key, as PKCS#8 in PEM.
         package var key: String
         package var chain: String
     }

@@ -19,7 +19,7 @@ package struct ProjectedFile: Sendable, Equatable {
 }
 
 package enum AtomicWriter {
-    /// Brings `directory` to show exactly `files`; writes nothing when it does already. Returns whether it changed.
+    /// Makes `directory` contain exactly `files`, and writes nothing if it already does. Returns whether it changed.
     @discardableResult
     package static func write(
         _ files: [String: ProjectedFile], to directory: String, group: gid_t?, stamp: Nanoseconds

@@ -30,7 +30,7 @@ package struct PodRecords: Sendable {
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
     }
 
-    /// Everything that was promised, by pod. A record that cannot be read promises nothing: the spec counts.
+    /// The allocated resources of all pods, by uid. An unreadable record is skipped, so that the pod's spec counts.
     package func read() throws(FileError) -> [String: PodAllocation] {
         var found: [String: PodAllocation] = [:]
         for uid in try uids() {

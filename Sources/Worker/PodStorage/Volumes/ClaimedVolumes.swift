@@ -124,7 +124,8 @@ package struct ClaimedVolumes {
         }
     }
 
-    /// Open to every user, since the users of its pods are not known. Later the pods may change its mode.
+    /// Creates a volume's directory, open to every user since the users of its pods are not known. The pods may change
+    /// its mode later.
     private static func make(_ path: String, _ group: gid_t?) throws(FileError) -> String {
         if Files.isRealDirectory(path) { return path }
         let new = path + ".new"

@@ -11,7 +11,7 @@ import System
 package struct ImageMounts: Sendable {
     private let runtime: any ContainerRuntime
     private let podsDirectory: String
-    /// Containers of a pod that start together share the mount.
+    /// Serializes mounts, so that containers of a pod that start together share one.
     private static let turn = Mutex(())
 
     package init(runtime: any ContainerRuntime, rootDirectory: String) {
@@ -82,7 +82,7 @@ package struct ImageFiles: Sendable, Equatable {
         options = ([Self.layers + short] + own.filter { $0 != list }).joined(separator: ",")
     }
 
-    /// Read-only. Leaves the calling thread in another directory.
+    /// Mounts the image read-only. Changes the calling thread's working directory.
     func mount(at path: String) throws(FileError) {
         if type == "bind" {
             try Files.bindMount(source, at: path)

@@ -8,7 +8,7 @@ import NodeHost
 import System
 
 struct LocalDevice: Sendable {
-    /// Formatting or checking a large disk takes long; its pod waits.
+    /// The time limit for formatting or checking a disk, which takes long on a large one. Its pod waits.
     private static let secondsMax = 24 * 3600
     /// The search for data reads this much at a time, so that a dead disk ends it with a timeout.
     private static let sliceBytes = 64 << 20

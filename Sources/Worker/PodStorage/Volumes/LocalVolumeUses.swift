@@ -24,8 +24,8 @@ struct LocalVolumeUses: Sendable {
 
     func begin(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(mark(volume, uid)) }
 
-    /// Notes that the pod uses the volume. Returns whether it has to give the files to its group: it is the first one,
-    /// or a previous kubelet process ended before it had done so.
+    /// Records that the pod uses the volume. Returns whether it must set the files' group: if it is the first user, or
+    /// if a previous kubelet process ended before that was done.
     func beginOwning(_ volume: String, by uid: String) throws(FileError) -> Bool {
         let (mark, users) = (mark(volume, uid), try users(of: volume))
         guard users.isEmpty || Files.isDirectory("\(mark)/\(Self.unfinished)") else {

@@ -20,7 +20,7 @@ package struct Renewal: Sendable {
     private static let tellEvery: Duration = .seconds(3600)
 
     let purpose: SigningRequest.Purpose
-    /// Undecided when last seen.
+    /// The request that was posted and was still undecided when last seen.
     fileprivate var posted: PostedRequest?
     private var failures = 0
     package private(set) var nextAt: Time?

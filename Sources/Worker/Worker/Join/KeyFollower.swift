@@ -8,7 +8,7 @@ import Synchronization
 
 package final class KeyFollower: Sendable {
     package typealias Time = ContinuousClock.Instant
-    /// Pods have new tokens so long after the old ones were dropped: volumes are refreshed each minute.
+    /// The time after old tokens were dropped by which all pods have new ones. Volumes are refreshed each minute.
     static let tokensSettleIn: Duration = .seconds(90)
     /// The interval between checks of the Node, which may have been recreated.
     static let lookEvery: Duration = .seconds(600)

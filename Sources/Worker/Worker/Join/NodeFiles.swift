@@ -9,7 +9,7 @@ package struct NodeFiles: Sendable {
     package init(dataDirectory: String) { folder = "\(dataDirectory)/pki" }
 
     package var authority: String { "\(folder)/ca.crt" }
-    /// Fingerprints of CAs that the cluster had before: flags and commands of that time still name them.
+    /// The file with the fingerprints of the cluster's former CAs, which older flags and commands still name.
     package var formerAuthorities: String { "\(folder)/ca.former" }
     package var certificate: String { "\(folder)/kubelet.crt" }
     package var key: String { "\(folder)/kubelet.key" }

@@ -16,7 +16,7 @@ package struct NodeJoin: Sendable {
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
     private static let hashPrefix = "sha256:"
-    /// Between two requests of a service whose certificate is denied.
+    /// The pause before a service whose certificate was denied requests another.
     private static let deniedPause: Duration = .seconds(60)
 
     package var node: String
@@ -27,7 +27,7 @@ package struct NodeJoin: Sendable {
     /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
     package var authorityHash: String
     package var files: NodeFiles
-    /// Goes on waiting when no controller approves a request.
+    /// Whether to keep waiting if no controller approves a request.
     package var waitsForAdministrator = false
 
     package init(
@@ -162,7 +162,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// If the service exited here, it would restart and post another request, forever.
+    /// Handles a request that was not signed in time. A service only warns: if it exited, it would restart and post
+    /// another request, for ever.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")

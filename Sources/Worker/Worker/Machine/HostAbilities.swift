@@ -2,7 +2,7 @@
 // are missing, or containerd refuses every container.
 
 package struct HostAbilities: Sendable, Equatable {
-    /// Processes may be made less likely to be killed when memory is short (CAP_SYS_RESOURCE).
+    /// Whether the worker may lower the OOM scores of processes (CAP_SYS_RESOURCE).
     var mayLowerScores = false
     var hasAppArmor = false
     var hasSELinux = false

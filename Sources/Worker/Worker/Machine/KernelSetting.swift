@@ -17,7 +17,7 @@ struct KernelSetting {
         }
     }
 
-    /// Written in place: these are no files that could be replaced.
+    /// Sets the value. The file is written in place, because kernel files cannot be replaced.
     func set(_ number: Int) throws(FileError) {
         if value == number { return }
         try Files.set(path, "\(number)\n")

@@ -27,7 +27,7 @@ package struct MachineSettings: Sendable {
     private let folder: String
     private let processors: Int
 
-    /// Tests name another folder than the kernel's.
+    /// `folder` differs from the kernel's only in tests.
     package init(folder: String = "/proc/sys", processors: Int = sysconf(Int32(_SC_NPROCESSORS_ONLN))) {
         (self.folder, self.processors) = (folder, processors)
     }

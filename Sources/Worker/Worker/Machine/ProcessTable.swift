@@ -22,7 +22,7 @@ package struct ProcessTable: Sendable {
 
     package init(entries: [Entry]) { self.entries = entries }
 
-    /// Processes that end meanwhile are left out.
+    /// Reads all processes. Those that end meanwhile are left out.
     package static func read() -> ProcessTable {
         ProcessTable(
             entries: Files.names(in: "/proc").compactMap { name in
@@ -63,7 +63,7 @@ package struct ProcessTable: Sendable {
         return entries.filter { parents.contains($0.parent) }.map(\.pid)
     }
 
-    /// Everything below these processes.
+    /// All descendants of these processes.
     package func descendants(of parents: [pid_t]) -> [pid_t] {
         let byParent = Dictionary(grouping: entries, by: \.parent)
         var (found, next) = (Set<pid_t>(), parents)

@@ -107,7 +107,7 @@ private struct TOMLReader {
         return true
     }
 
-    /// `a."b.c".'d'`, with blanks around it.
+    /// Reads a dotted key such as `a."b.c".'d'`, with blanks around it.
     mutating func names() throws(TOMLError) -> [String] {
         var names: [String] = []
         repeat {

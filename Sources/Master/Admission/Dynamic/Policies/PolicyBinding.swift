@@ -11,7 +11,7 @@ struct PolicyBinding: Sendable {
     /// The binding's own match criteria; nil for all requests that the policy matches.
     private let criteria: MatchCriteria?
     private let parameters: ParameterReference?
-    /// `Deny`, `Warn`, `Audit`.
+    /// The binding's validation actions: `Deny`, `Warn`, `Audit`.
     let actions: [String]
 
     init(_ tree: JSON) {

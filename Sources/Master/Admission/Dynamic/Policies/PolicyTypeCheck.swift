@@ -10,7 +10,7 @@ package struct PolicyTypeCheck: Sendable {
 
     package init(_ schema: SchemaTable) { self.schema = schema }
 
-    /// `status.typeChecking.expressionWarnings`.
+    /// The value of the policy's `status.typeChecking.expressionWarnings`.
     package func warnings(_ policy: JSON) -> [JSON] {
         let spec = policy["spec"] ?? [:]
         let environments = kinds(spec).compactMap { kind in environment(spec, kind).map { (kind, $0) } }

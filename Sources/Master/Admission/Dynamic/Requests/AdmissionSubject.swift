@@ -41,7 +41,8 @@ package struct AdmissionSubject: Sendable {
         RequestShape(operation, resource, subresource: subresource, isInNamespace: !namespace.isEmpty)
     }
 
-    /// Requests about these kinds reach no webhook and no policy, so that a broken one can be repaired.
+    /// Whether the request is for an admission configuration. These skip all webhooks and policies, so that a broken
+    /// one can be repaired.
     var isExempt: Bool { resource.group == "admissionregistration.k8s.io" }
 
     /// The request for `match`, without objects and uid.

@@ -10,7 +10,7 @@ import Synchronization
 
 /// The address of a webhook and the settings of its calls.
 package struct WebhookTarget: Sendable, Hashable {
-    /// Differs for each revision of the configuration.
+    /// A value that differs for each revision of the webhook's configuration.
     package var identity: String
     package var name: String
     package var place: WebhookPlace

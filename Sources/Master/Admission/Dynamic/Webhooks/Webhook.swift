@@ -9,7 +9,7 @@ struct Webhook: Sendable {
     let criteria: MatchCriteria
     private let conditions: MatchConditions
     let ignoresFailures: Bool
-    /// Runs again if other webhooks or policies change the object after it.
+    /// Whether the webhook runs again if later webhooks or policies change the object.
     let isReinvoked: Bool
     private let allowsDryRun: Bool
 
