@@ -3,7 +3,7 @@
 import Synchronization
 
 package struct LogLine: Hashable, Sendable {
-    /// The part of the process that wrote it; "": the process as a whole.
+    /// The component that wrote the line; empty for the process as a whole.
     package var component: String
     /// Milliseconds since 1970.
     package var time: Int64

@@ -127,8 +127,8 @@ package struct PutRequest: Hashable, Sendable {
     package var value: [UInt8]
     package var lease: LeaseID
     package var returnPrevious: Bool
-    /// Whether the key keeps its current value. The request is then refused if the key is absent; the same holds for
-    /// keeping the lease.
+    /// Whether the key keeps its current value; `keepsLease` does the same for its lease. With either, the request is
+    /// refused if the key is absent.
     package var keepsValue: Bool
     package var keepsLease: Bool
 

@@ -29,7 +29,7 @@ package struct EtcdConfiguration: Sendable {
     package var measuresCalls = false
     /// A snapshot whose client takes nothing for this time is given up.
     package var snapshotStall = TimeAmount.seconds(30)
-    /// The directory for parts of a snapshot that a slow client has not taken yet; nil: the data directory.
+    /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
     /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction gets the
     /// remainder.
@@ -43,7 +43,7 @@ package struct EtcdConfiguration: Sendable {
     package static let streamsMax = 10_000
     /// Larger messages are refused by the connection.
     var messageBytesMax: Int { requestBytesMax + (512 << 10) }
-    /// Serves clients that do not speak gRPC; nil: they get probes and metrics only.
+    /// Serves clients that do not speak gRPC. If nil, they get probes and metrics only.
     package var gateway: (any EtcdGateway)?
     /// The size limit of a plain HTTP request. It is larger than `messageBytesMax`, because base64 adds a third.
     var plainBytesMax: Int { messageBytesMax * 3 / 2 }

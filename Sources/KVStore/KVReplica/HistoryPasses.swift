@@ -55,7 +55,7 @@ package struct HistoryPasses: Sendable {
         while bytes > Self.bytesMax, !passes.isEmpty { bytes -= passes.removeFirst().bytes }
     }
 
-    /// The deliveries after a revision, up to the end of one piece; nil: they must be read.
+    /// The deliveries after a revision, up to the end of one piece; nil if they must be read.
     package mutating func next(_ range: KeyRange, after: Revision) -> HistoryPiece? {
         guard let found = passes.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
         var pass = passes.remove(at: found)

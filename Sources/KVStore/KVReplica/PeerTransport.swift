@@ -21,7 +21,7 @@ struct PeerTransportEvents {
     var connectionLost: (PeerID) -> Void
     /// All known members, for a joining one.
     var directory: () -> PeerDirectory
-    /// Whether a member has voted or stored an entry, as far as known here; nil: not known yet.
+    /// Whether a member has voted or stored an entry, as far as known here; nil if that is not known yet.
     var tookPart: (PeerID) -> Bool?
     /// Answers a member with an empty disk.
     var founding: (PeerFounding, @escaping @Sendable (PeerFoundingAnswer) -> Void) -> Void

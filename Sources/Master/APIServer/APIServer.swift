@@ -33,7 +33,7 @@ package struct APIServerConfiguration: Sendable {
     package var answerBytesMax = 512 << 20
     /// Whether API Priority and Fairness is enabled.
     package var isFair = true
-    /// The seats of all priority levels together; nil: the sum of `readsInFlightMax` and `writesInFlightMax`.
+    /// The seats of all priority levels together; nil for the sum of `readsInFlightMax` and `writesInFlightMax`.
     package var seatsMax: Int?
     /// The audit settings; nil if there is no audit log.
     package var audit: AuditSettings?
@@ -48,13 +48,13 @@ package struct APIServerConfiguration: Sendable {
     /// Returns the endpoint of the master with this name, for the logs of its components; nil if there is no such
     /// master.
     package var master: @Sendable (String) -> HTTPEndpoint? = { _ in nil }
-    /// Finds webhooks behind Services; nil: the resolver for all calls of this master.
+    /// Finds webhooks behind Services; nil selects the resolver for all calls of this master.
     package var services: (any ServiceResolver)?
     /// The HTTP proxy for webhooks that are addressed by URL.
     package var outboundProxy = OutboundProxy()
-    /// Answers `/dashboard`; nil: there is no such path.
+    /// Answers `/dashboard`. If nil, there is no such path.
     package var pages: (any MasterPages)?
-    /// Gets a span of every request; nil: requests are not traced.
+    /// Gets a span of every request. If nil, requests are not traced.
     package var tracer: Tracer?
     /// The health of the KMS plugins that encrypt values.
     package var plugins: PluginHealth = { nil }

@@ -5,7 +5,7 @@ import Objects
 package struct Verdict: Sendable {
     /// The request's attributes, with the user after impersonation.
     package var attributes: RequestAttributes
-    /// The user who authenticated; nil: the credentials were wrong.
+    /// The user who authenticated; nil if the credentials were wrong.
     package var caller: UserInfo?
     var credentialFacts: [String: String] = [:]
     package var usedSecret: Identification.Secret?

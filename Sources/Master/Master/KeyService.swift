@@ -14,7 +14,7 @@ package struct KeyService: Sendable {
     private let directory: String
     /// The keys that this process has used since it started.
     package let used: [ClusterKey: KeyFacts]
-    /// Starts the program again; nil: the operator must do it.
+    /// Starts the program again. If nil, the operator must do it.
     private let restart: (@Sendable () -> Void)?
 
     package init(directory: String, restart: (@Sendable () -> Void)? = nil) throws(PKIError) {

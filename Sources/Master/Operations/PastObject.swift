@@ -71,7 +71,7 @@ package struct PastObject: Hashable, Sendable {
         }
     }
 
-    /// The reason why the object is not restored; nil: it is.
+    /// The reason why the object is not restored; nil if it is restored.
     var reasonToLeave: String? {
         switch resource.resource {
         case "events", "leases", "certificatesigningrequests": return "short-lived"

@@ -2,7 +2,7 @@
 import API
 
 package enum SavedImages {
-    /// The program that unpacks an archive with these first bytes, and its package; nil: it is not packed.
+    /// The program that unpacks an archive with these first bytes, and its package; nil if it is not packed.
     package static func unpacker(_ begin: [UInt8]) -> (command: [String], source: String)? {
         let known: [(magic: [UInt8], command: [String], source: String)] = [
             ([0x1f, 0x8b], ["gzip", "-dc"], "gzip"), ([0x28, 0xb5, 0x2f, 0xfd], ["zstd", "-qdc"], "zstd"),

@@ -50,7 +50,7 @@ package struct UpgradePlan: Sendable {
     static let backupHoursMax = 26.0
 
     package var target: ProgramVersion
-    /// The commit of this program; nil: unknown.
+    /// The commit of this program; nil if it is unknown.
     package var targetBuild: ProgramBuild?
     package var members: [MemberVersion]
     package var home: Home
@@ -58,7 +58,7 @@ package struct UpgradePlan: Sendable {
     package var formats: (now: Int, newest: Int)
     /// Findings about masters, nodes and certificates.
     package var findings: [Finding] = []
-    /// Seconds since the last backup; nil: there is none on this machine.
+    /// Seconds since the last backup; nil if there is none on this machine.
     package var backupAge: Double?
     /// The command that makes one.
     package var backupCommand: String

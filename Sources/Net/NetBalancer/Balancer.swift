@@ -59,7 +59,7 @@ package final class Balancer: Sendable {
     let configuration: BalancerConfiguration
     let listenGroup: any EventLoopGroup
     let connectGroup: any EventLoopGroup
-    /// Runs the probes' tasks; nil: on the threads that all tasks share.
+    /// Runs the probes' tasks. If nil, they run on the threads that all tasks share.
     let executor: (any TaskExecutor)?
     let probe: Probe?
     let state: Mutex<State>

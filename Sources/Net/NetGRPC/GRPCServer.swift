@@ -41,9 +41,9 @@ package struct GRPCServerConfiguration: Sendable {
     package var handshakeTimeout: TimeAmount = .seconds(10)
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
-    /// Sets up the pipeline of a connection that does not speak HTTP/2; nil: it is closed.
+    /// Sets up the pipeline of a connection that does not speak HTTP/2. If nil, such a connection is closed.
     package var otherProtocol: OtherProtocol?
-    /// Answers requests over HTTP/2 that are not gRPC; nil: they are refused with 415.
+    /// Answers requests over HTTP/2 that are not gRPC. If nil, they are refused with 415.
     package var plainRequest: (@Sendable (PlainRequest) -> Void)?
     /// The largest body of such a request.
     package var plainBytesMax = 1 << 20

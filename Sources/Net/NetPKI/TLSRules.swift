@@ -20,7 +20,7 @@ package struct TLSRules: Hashable, Sendable {
 
     package private(set) var minimum = Version.v12
     package private(set) var maximum = Version.v13
-    /// The cipher suites of TLS 1.2, best first; empty: the default ones. Those of TLS 1.3 cannot be chosen.
+    /// The cipher suites of TLS 1.2, best first; empty for the default ones. Those of TLS 1.3 cannot be chosen.
     package private(set) var suites: [String] = []
 
     /// The default rules: TLS 1.2 or newer.

@@ -19,7 +19,7 @@ package final class ConnectionPlaces: Sendable {
             self = host.hasPrefix("127.") || host == "::1" || host == Self.plain(local) ? .local : .host(host)
         }
 
-        /// The IP address, without the prefix of an IPv4-mapped one. nil: a Unix socket.
+        /// The IP address, without the prefix of an IPv4-mapped one; nil for a Unix socket.
         private static func plain(_ address: SocketAddress?) -> String? {
             guard let host = address?.ipAddress else { return nil }
             return host.hasPrefix("::ffff:") && host.contains(".") ? String(host.dropFirst(7)) : host

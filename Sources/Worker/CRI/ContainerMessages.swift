@@ -191,7 +191,7 @@ package struct ContainerConfig: Sendable, Equatable {
     package var security = ContainerSecurity()
     /// Device names in the notation of the Container Device Interface (CDI).
     package var namedDevices: [String] = []
-    /// The signal that ends the container, by its number in CRI; 0: the image's.
+    /// The signal that stops the container, by its number in CRI; 0 selects the image's.
     package var stopSignal: Int32 = 0
     package init() {}
 

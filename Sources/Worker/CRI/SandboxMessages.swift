@@ -15,7 +15,7 @@ package struct NamespaceOptions: Sendable, Equatable {
     package var pid = NamespaceMode.container
     package var ipc = NamespaceMode.pod
     package var targetID = ""
-    /// Ids of a user namespace of the pod's own; nil: the node's.
+    /// The IDs of the pod's own user namespace; nil if it uses the node's.
     package var users: UserRange?
     package init() {}
 
@@ -170,7 +170,7 @@ package struct SandboxConfig: Sendable, Equatable {
     package var cgroupParent = ""
     package var sysctls: [String: String] = [:]
     package var security = SandboxSecurity()
-    /// The amounts that the runtime itself needs for the pod; nil: its class names nothing.
+    /// The resources that the runtime itself needs for the pod; nil if its runtime class has no overhead.
     package var overhead: ContainerResources?
     /// The sum that all containers need: a runtime with virtual machines makes one of that size.
     package var resources: ContainerResources?

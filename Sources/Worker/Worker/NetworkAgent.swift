@@ -61,7 +61,7 @@ package final class NetworkAgent: Sendable {
         waker.yield()
     }
 
-    /// Why pods of other nodes cannot be reached from here; nil: they can, or soon will.
+    /// The reason why pods of other nodes cannot be reached from here; nil if they can, or soon will.
     package var problem: String? {
         let (found, now) = (trouble, Clock.steady())
         let since = troubleSince.withLock { since in

@@ -19,7 +19,7 @@ package struct WorkerConfiguration: Sendable {
     package var masters: [Backend]
     /// The cluster's CA, and the node's certificates and keys.
     package var files: NodeFiles
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
     /// Whether certificates are renewed before they expire.
     package var rotatesCertificates = true
@@ -56,7 +56,7 @@ package struct WorkerConfiguration: Sendable {
     package var egressProxy: String?
     package var egressDirect: String?
     package var leaseSeconds: Int64 = 8
-    /// Where spans of pods' starts are sent; nil: nowhere.
+    /// The settings for tracing the starts of pods; nil disables it.
     package var tracing: TracerSettings?
     package var evictionThresholds = EvictionThresholds()
     /// The limits on how much of the machine may be used by pods, their logs and images.

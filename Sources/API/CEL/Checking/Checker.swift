@@ -77,7 +77,7 @@ struct Checker {
         return .error
     }
 
-    /// The type of a variable or of a type name; nil: the name is unknown. Turns the node into that name.
+    /// The type of a variable or of a type name; nil if the name is unknown. Turns the node into that name.
     private func name(_ name: String, _ expression: Expression) -> CELType? {
         let plain = name.hasPrefix(".") ? String(name.dropFirst()) : name
         if let local = locals.last(where: { $0.name == name }) { return local.type }

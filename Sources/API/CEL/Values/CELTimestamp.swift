@@ -24,7 +24,7 @@ package struct CELTimestamp: Sendable {
         self.init(unchecked: seconds, nanoseconds)
     }
 
-    /// Parses RFC 3339; nil: the text is invalid or outside the range.
+    /// Parses RFC 3339; nil if the text is invalid or outside the range.
     package init?(_ text: String) {
         guard let parts = Timestamp.parts(text), Self.secondsRange.contains(parts.seconds) else { return nil }
         let zone = Array(text.utf8.suffix(6))

@@ -29,7 +29,7 @@ final class RemoteAPIs: Sendable {
     }
     private struct State {
         var known: [String: Known] = [:]
-        /// Writes the conditions while this master leads; nil: another master does.
+        /// Writes the conditions while this master leads; nil if another master does.
         var writer: (any ObjectClient)?
         var loop: Task<Void, Never>?
         var isEnded = false
@@ -57,7 +57,7 @@ final class RemoteAPIs: Sendable {
         self.logger = logger
     }
 
-    /// The aggregated API to which a path belongs; nil: this server answers.
+    /// The aggregated API to which a path belongs; nil if this server answers.
     func api(for path: String) -> RemoteAPI? {
         guard count.load(ordering: .relaxed) > 0, path.hasPrefix("/apis/") else { return nil }
         return state.withLock { $0.known.values.first { $0.api.serves(path) }?.api }

@@ -23,7 +23,7 @@ final class AuditCourier: Sendable {
     }
 
     let mode: AuditDelivery.Mode
-    /// How long a stopping master waits for this backend; nil: until it is done.
+    /// How long a stopping master waits for this backend; nil to wait until it is done.
     private let farewellTime: TimeAmount?
     private let state: Mutex<State>
     private let eventLoop: any EventLoop

@@ -12,7 +12,7 @@ import Synchronization
 struct AuditSubject: Sendable {
     /// The request's attributes, with the user after impersonation.
     var attributes: RequestAttributes
-    /// The user who authenticated; nil: the credentials were wrong.
+    /// The user who authenticated; nil if the credentials were wrong.
     var caller: UserInfo?
     var annotations: [String: String]
 }

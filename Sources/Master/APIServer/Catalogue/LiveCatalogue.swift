@@ -128,7 +128,7 @@ extension LiveCatalogue {
         }.start()
     }
 
-    /// A resource as defined in `view`, which may be newer than the catalogue; nil: it is not defined.
+    /// A resource as defined in `view`, which may be newer than the catalogue; nil if it is not defined.
     func resource(_ name: GroupVersionResource, in view: KVView) -> ResourceSchema? {
         guard let kv = view.get(Definition.key(name.groupResource)) else { return nil }
         let found = making.withLock { making -> [ResourceSchema] in

@@ -62,12 +62,12 @@ final class OpenAPI: Sendable {
         group.isEmpty ? "api/\(version)" : "apis/\(group)/\(version)"
     }
 
-    /// Identifies the state of one document; nil: the name is unknown.
+    /// Identifies the state of one document; nil if the name is unknown.
     func hash(_ name: String) -> String? { names[name]?.hash }
 
     func url(_ name: String) -> String { "/openapi/v3/\(name)?hash=\(hash(name) ?? "")" }
 
-    /// The document of `apis/apps/v1`, ...; nil: the name is unknown.
+    /// The document of `apis/apps/v1`, ...; nil if the name is unknown.
     func document(_ name: String) -> ByteBuffer? {
         guard let found = names[name] else { return nil }
         return kept(name, make: { Wire.buffer(make(found.group, found.version)) })

@@ -15,7 +15,7 @@ struct BackendRequest: Sendable {
     /// Path and query, percent-encoded.
     var target: String
     var headers: [(String, String)]
-    /// Rewrites the links in the answer; nil: they stay as they are.
+    /// Rewrites the links in the answer. If nil, they stay as they are.
     var links: ProxyLinks?
 }
 
@@ -168,7 +168,7 @@ struct PageRewriter {
         if let inflater { inflater.add(bytes) } else { waiting = bytes }
     }
 
-    /// The next part; nil: more input is needed.
+    /// The next part; nil if more input is needed.
     mutating func next() throws(InflateError) -> ByteBuffer? {
         guard let plain = try inflater?.next() ?? waiting else { return nil }
         waiting = nil

@@ -29,7 +29,7 @@ extension ResourceStore {
         }
     }
 
-    /// The stored object in the version of the write; nil: it is unreadable. Throws if `prepare` did not convert it.
+    /// The stored object in the version of the write; nil if it is unreadable. Throws if `prepare` did not convert it.
     func current(_ kv: KeyValue, _ call: WriteCall) throws(StatusError) -> JSON? {
         if kv.isEncrypted { throw Refusals.unreadable(kv, store.opener) }
         guard let stored = StoredObject(kv.value, revision: kv.modRevision) else { return nil }

@@ -29,7 +29,7 @@ struct WatchSubscription: Sendable {
     var wantsBookmarks: Bool
     /// The duration of the watch; nil for no limit.
     var timeoutSeconds: Int?
-    /// Converts objects that are stored in another version; nil: they are shown as they are.
+    /// Converts objects that are stored in another version. If nil, they are shown as they are.
     var converting: ResourceStore?
     /// One of the master's own loops watches: it gets bookmarks on request.
     var isInProcess = false

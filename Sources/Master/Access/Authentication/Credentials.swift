@@ -19,7 +19,7 @@ package struct Credentials: Sendable, Hashable {
     /// The token of `Authorization: Bearer` (or of the WebSocket subprotocol `base64url.bearer.authorization.k8s.io.`);
     /// nil when none was sent.
     package var bearerToken: String?
-    /// `Impersonate-User`, `-Uid`, `-Group`, `-Extra-*`, with lower-cased names; empty: no impersonation is asked.
+    /// `Impersonate-User`, `-Uid`, `-Group`, `-Extra-*`, with lower-cased names; empty if no impersonation is asked.
     package var impersonation: [(name: String, value: String)] {
         zip(impersonationNames, impersonationValues).map { ($0, $1) }
     }

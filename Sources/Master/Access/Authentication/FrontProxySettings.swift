@@ -5,7 +5,7 @@ import Objects
 
 /// The `--requestheader-...` flags of kube-apiserver, with the values that kubeadm gives them.
 package struct FrontProxySettings: Sendable, Equatable {
-    /// The allowed common names of certificates; empty: every certificate of the CA.
+    /// The allowed common names of certificates; empty allows every certificate of the CA.
     package var allowedNames = ["front-proxy-client"]
     package var userHeaders = ["X-Remote-User"]
     package var uidHeaders = ["X-Remote-Uid"]

@@ -14,7 +14,7 @@ package struct Bootstrap: Sendable {
         package var apiPort: Int64
         /// The ranges of Service addresses: one, or one for each family.
         package var serviceRanges = ["10.96.0.0/16"]
-        /// PEM of the CAs of client certificates and of the front proxy; "": they are not published.
+        /// PEM of the CAs of client certificates and of the front proxy; empty if they are not published.
         package var clientAuthority = ""
         package var frontProxyAuthority = ""
 

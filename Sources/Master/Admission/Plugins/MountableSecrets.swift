@@ -23,7 +23,7 @@ struct MountableSecrets {
         pullSecrets = Set(account[list: "imagePullSecrets"].map { $0[text: "name"] })
     }
 
-    /// Why the pod is refused; nil: it uses only Secrets that its account names.
+    /// The reason why the pod is refused; nil if it uses only Secrets that its account names.
     func refusal(_ pod: JSON) -> String? {
         let spec = pod["spec"] ?? [:]
         for volume in spec[list: "volumes"] {

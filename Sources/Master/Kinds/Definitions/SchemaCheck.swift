@@ -28,7 +28,7 @@ struct SchemaCheck {
     private struct Context {
         var isRoot = false
         var isInsideMetadata = false
-        /// The reason why a default is forbidden here; nil: it is allowed.
+        /// The reason why a default is forbidden here; nil if it is allowed.
         var forbidsDefault: String?
     }
 

@@ -15,7 +15,7 @@ package struct AccessSettings: Sendable {
     package var plugins = PluginChoice()
     package var eventLimits: [EventLimit] = []
     package var frontProxy = FrontProxySettings()
-    /// PEM of the CAs of front proxies; nil: the cluster's own.
+    /// The CAs of front proxies in PEM; nil selects the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
     /// The HTTP proxy for issuers and webhooks outside the cluster.

@@ -50,7 +50,7 @@ package struct MasterConfiguration: Sendable {
     package var identityDirectory: String
     /// The address by which others reach this master.
     package var advertiseAddress: String
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
     package var listenHost = "0.0.0.0"
     package var apiPort = 6443
@@ -94,17 +94,17 @@ package struct MasterConfiguration: Sendable {
     package var access = AccessSettings()
     /// Tokens of service accounts.
     package var serviceAccounts = ServiceAccountSettings()
-    /// Stops this process gracefully and starts its program again; nil: the operator does it.
+    /// Stops this process gracefully and starts its program again. If nil, the operator does it.
     package var restart: (@Sendable () -> Void)?
     /// Encryption at rest.
     package var encryption = EncryptionSettings()
     /// The TLS versions and cipher suites of all ports of this master.
     package var tlsRules = TLSRules()
-    /// Where spans of requests are sent; nil: requests are not traced.
+    /// The settings for tracing requests; nil disables it.
     package var tracing: TracerSettings?
     /// The last lines of this process's log.
     package var log = LogBook()
-    /// The static provider's addresses for load balancers; nil: no cloud provider.
+    /// The static provider's addresses for load balancers; nil if there is no cloud provider.
     package var cloudAddresses: [String]?
 
     package init(

@@ -10,7 +10,7 @@ final class KeyCheck: Sendable {
     private static let periodMilliseconds = 1000
     private let found = Mutex<String?>(nil)
 
-    /// Why this master serves nothing; nil: it has the keys.
+    /// The reason why this master serves nothing; nil if it has the keys.
     var problem: String? { found.withLock { $0 } }
 
     /// Starts checking that this master has the keys of the stored values. With `acceptsUnreadable`, a missing key only

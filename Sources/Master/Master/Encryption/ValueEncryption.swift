@@ -40,7 +40,7 @@ final class ValueEncryption: Sendable {
     private let state: Mutex<State>
     let store: EncryptedStore
 
-    /// The file that applies to a master; nil: it encrypts nothing.
+    /// The file that applies to a master; nil if it encrypts nothing.
     static func file(_ configuration: MasterConfiguration) -> String? {
         if let file = configuration.encryption.file { return file }
         let own = KeyFile.path(configuration.identityDirectory)

@@ -113,7 +113,7 @@ package struct DeviceAllocation: Sendable {
     }
 
     var devices: [Device]
-    /// The nodes that reach them; nil: all.
+    /// The nodes that can reach the devices; nil for all nodes.
     var places: [NodeTerm]?
     /// Whether drivers must prepare some of the devices before a pod is bound.
     var needsTime = false

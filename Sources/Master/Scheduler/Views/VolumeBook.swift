@@ -157,7 +157,7 @@ package struct VolumeBook: Sendable {
     /// The number of scheduled pods that use each claim.
     private(set) var users: [String: Int] = [:]
 
-    /// The share of a driver's limit that a claim takes; nil: no driver attaches its volume.
+    /// The share of a driver's limit that a claim takes; nil if no driver attaches its volume.
     func share(of claim: String) -> AttachedShare? {
         guard let found = claims[claim] else { return nil }
         if !found.volumeName.isEmpty { return volumes[found.volumeName]?.attachment }

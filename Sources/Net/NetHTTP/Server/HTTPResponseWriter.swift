@@ -82,7 +82,7 @@ package final class HTTPResponseWriter: Sendable {
     /// Whether the answer is complete or the client gone: nothing more can be sent.
     package var isFinished: Bool { state.withLock { $0.isFinished } }
 
-    /// The status of the answer; nil: no head was sent.
+    /// The status of the answer; nil if no head was sent.
     package var status: Int? { state.withLock { $0.status } }
 
     /// Calls `f` exactly once: when the client has taken the whole answer, or is gone.

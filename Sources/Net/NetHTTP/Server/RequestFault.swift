@@ -13,7 +13,7 @@ enum RequestFault: Sendable, Hashable {
     case badVersion
     case malformed(String)
 
-    /// The answer to an error of the HTTP/1.1 decoder; nil: the connection ends without an answer.
+    /// The answer to an error of the HTTP/1.1 decoder; nil if the connection ends without an answer.
     init?(_ error: HTTPParserError) {
         switch error {
         case .headerOverflow: self = .headerTooLarge

@@ -93,7 +93,7 @@ package final class StepLog: Sendable {
         }
     }
 
-    /// The answer to `/steps/UID`: times in seconds; nil: no steps of such a pod are known.
+    /// The answer to `/steps/UID`: times in seconds; nil if no steps of such a pod are known.
     package func tree(_ uid: String) -> JSON? {
         guard let steps = state.withLock({ $0.steps[uid] }) else { return nil }
         func seconds(_ time: Nanoseconds) -> JSON { .double(Double(time / 1000) / 1e6) }

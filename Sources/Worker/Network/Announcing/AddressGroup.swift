@@ -92,7 +92,7 @@ package struct AddressGroup: Sendable {
         mustSend = true
     }
 
-    /// When `advance` has something to do next; nil: only after a change.
+    /// The time at which `advance` next has work; nil if it has none until something changes.
     package var due: Int64? {
         let expiry = peers.values.map { $0.heard + Self.silenceMilliseconds }.min()
         return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()

@@ -14,8 +14,8 @@ package struct ChainPlace: Hashable, Sendable {
         (self.family, self.table, self.chain) = (family, table, chain)
     }
 
-    /// The nftables name of a family number in `linux/netfilter.h`. That header cannot be imported, because it
-    /// conflicts with the C library's.
+    /// The nftables name of a family number in `linux/netfilter.h`, a header that conflicts with those of the C
+    /// library.
     static func family(_ number: UInt8) -> String? {
         [1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"][number]
     }

@@ -18,7 +18,7 @@ package struct KubeletConfiguration: Sendable {
     /// The directory that administrators can read under `/logs/`.
     package var systemLogsDirectory = "/var/log"
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
-    /// Why pods have no network; nil: they have one.
+    /// The reason why pods have no network; nil if they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
     /// The CNI configuration that the worker writes. The file is absent if pods use another network.
     package var networkFile: String?
@@ -60,7 +60,7 @@ package struct KubeletConfiguration: Sendable {
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
     package var version = ProgramBuild.version
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
     package var leaseSeconds: Int64 = 8
     package var leaseRenewEvery: Nanoseconds = .seconds(2)

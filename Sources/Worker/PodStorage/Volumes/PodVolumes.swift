@@ -161,7 +161,7 @@ package struct PodVolumes: Sendable {
         return path
     }
 
-    /// The size of a volume in memory: no more than the pod may use. nil: no limit is known.
+    /// The size of a volume in memory: no more than the pod may use; nil if no limit is known.
     private static func memoryBytes(_ empty: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
         let own = Amount.units(empty["sizeLimit"]) ?? 0
         return [own, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()

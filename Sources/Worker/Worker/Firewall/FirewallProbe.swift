@@ -128,7 +128,7 @@ struct FirewallProbe {
         ]
     }
 
-    /// Finds the drop in a packet's steps; nil: every firewall let it pass.
+    /// Finds the drop in a packet's steps; nil if every firewall let it pass.
     static func drop(
         _ way: PodWay, _ steps: [TraceStep], _ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
     ) throws(WorkerError) -> FirewallDrop? {

@@ -3,7 +3,7 @@ import API
 import Kinds
 
 extension PolicyBinding {
-    /// The parameters with which the policy is evaluated for this request; empty: the binding does not apply to it.
+    /// The parameters with which the policy is evaluated for this request; empty if the binding does not apply to it.
     func effective(
         _ head: PolicyHead, _ subject: AdmissionSubject, _ context: AdmissionContext
     ) throws(EvaluationError) -> [JSON?] {

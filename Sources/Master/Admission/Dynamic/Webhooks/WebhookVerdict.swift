@@ -10,7 +10,7 @@ package struct WebhookFailure: Error, Sendable, Hashable {
 
 package struct WebhookVerdict: Sendable, Hashable {
     package var isAllowed = false
-    /// Operations of a JSON Patch; nil: no change.
+    /// The operations of a JSON Patch; nil if the webhook changes nothing.
     package var patch: JSON?
     package var warnings: [String] = []
     package var annotations: [String: String] = [:]
