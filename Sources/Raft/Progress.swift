@@ -12,30 +12,30 @@ struct Progress: Sendable {
         case snapshot(pending: LogIndex)
     }
     let id: PeerID
-    /// Acknowledged as durable up to here.
+    /// The index up to which the peer has acknowledged entries as durable.
     var match = LogIndex.zero
     /// The first index that is sent next.
     var next: LogIndex
     var state = State.probe(isSent: false)
-    /// It stores no commands. Stays set while the peer is being removed.
+    /// Whether the peer is a witness, which stores no commands. Stays set while the peer is being removed.
     var isWitness = false
-    /// Heard from since the last quorum check.
+    /// Whether the peer was heard from since the last quorum check.
     var isActive: Bool
     /// The latest ReadIndex round that it answered.
     var round: UInt64 = 0
     /// The follower promised neither to campaign nor to vote for another peer before the leader's clock shows this.
     var promisedUntil = Int64.min
-    /// The commit index it was last told.
+    /// The commit index that was last sent to this peer.
     var commitSent = LogIndex.zero
-    /// Its acknowledgements do not count: its log was damaged.
+    /// Whether the peer's log was damaged, so that its acknowledgements do not count.
     var isAmnesiac = false
     /// The tick at which the leader last asked whether entries in flight had arrived.
     var askedTick: UInt64?
-    /// Ticks since it was last heard from; counted only beside a witness.
+    /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
     /// `LeaderState.elapsed` when it was last heard from.
     var heardAt = 0
-    /// Ticks in which it acknowledged nothing new, though there was something.
+    /// The ticks in which the peer acknowledged nothing new although entries were outstanding.
     var waitingTicks = 0
 
     init(id: PeerID, next: LogIndex, isActive: Bool) {
@@ -78,8 +78,8 @@ extension Progress {
         }
     }
 
-    /// `index` did not match; the logs can agree up to `hint`. A late answer changes nothing. After an answer without
-    /// news the next probe waits for the next heartbeat.
+    /// Handles a rejected append: `index` did not match, and the logs can agree up to `hint`. A late answer changes
+    /// nothing. After an answer with nothing new, the next probe waits for the next heartbeat.
     mutating func reject(_ index: LogIndex, hint: LogIndex, isAmnesiac: Bool, committed: LogIndex) {
         if isAmnesiac && hint < match { match = .zero }
         switch state {

@@ -5,11 +5,12 @@ import Glibc
 
 /// A file that is open until its last user is gone.
 package final class OpenFile: Sendable {
-    /// O_PATH, which the C overlay leaves out: names a file without reading it: no pipe waits and no device acts.
+    /// `O_PATH`, which Swift's C overlay lacks. It refers to a file without opening its content, so no pipe blocks and
+    /// no device reacts.
     package static let pathOnly: Int32 = 0x20_0000
 
     package let descriptor: Int32
-    /// For messages.
+    /// The file's path, for error messages.
     package let path: String
 
     /// Takes over an open descriptor.
@@ -25,7 +26,7 @@ package final class OpenFile: Sendable {
 
     package var status: FileStatus? { FileStatus(file: descriptor) }
 
-    /// The same file, open for reading; only a regular one.
+    /// Reopens the file for reading. Throws unless it is a regular file.
     package func reading() throws(FileError) -> OpenFile {
         guard status?.isKind(S_IFREG) == true else { throw FileError("read (no regular file)", path, EINVAL) }
         let file = open(pinnedPath, O_RDONLY | O_CLOEXEC)
@@ -47,7 +48,7 @@ package final class OpenFile: Sendable {
 
 /// The entries of an open directory. Their names are bytes, which need not be text.
 final class DirectoryStream {
-    /// Where the name is in an entry, on all machines of 64 bits.
+    /// The offset of the name in a directory entry. The fallback is right for all 64-bit machines.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
     private static let dot = CChar(46)
 
@@ -69,7 +70,7 @@ final class DirectoryStream {
 
     var descriptor: Int32 { dirfd(stream) }
 
-    /// Where the next entry stands; good for another stream of the same directory.
+    /// The position of the next entry. It is also valid for another stream of the same directory.
     var position: Int {
         get { telldir(stream) }
         set { seekdir(stream, newValue) }

@@ -9,7 +9,7 @@ package struct KVView: Sendable {
     package var allowsCompressedValues = false
     /// Whether all members can read encrypted values.
     package var allowsEncryptedValues = false
-    /// nil: values are read as they are stored.
+    /// Decrypts values when they are read; nil if they are returned as stored.
     package var opener: (any ValueOpener)?
     var tree: OrderedTree
 
@@ -71,7 +71,7 @@ package struct KVView: Sendable {
         return items
     }
 
-    /// With a limit, only that many records and one more are kept while searching.
+    /// The matching records in the requested order. With a limit, the search keeps only that many records plus one.
     private func sorted(_ request: RangeRequest) -> [KeyValue] {
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
         guard limit < tree.count(request.range) else {
@@ -149,7 +149,7 @@ extension RangeRequest {
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
     }
 
-    /// Below, equal or above zero as `a` sorts before, with or after `b`.
+    /// Compares two records by the sort target: negative if `a` comes first, 0 if they are equal, otherwise positive.
     func order(_ a: KeyValue, _ b: KeyValue) -> Int {
         func compare<T: Comparable>(_ x: T, _ y: T) -> Int { x < y ? -1 : (y < x ? 1 : 0) }
         switch sortTarget {

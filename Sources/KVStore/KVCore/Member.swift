@@ -8,9 +8,9 @@ package struct Member: Hashable, Sendable {
     package var name: String
     package var host: String
     package var port: Int
-    /// Its addresses for clients, as it reported them.
+    /// The member's addresses for clients, as it reported them.
     package var clientURLs: [String]
-    /// It was added as a permanent learner: it does not ask for promotion by itself.
+    /// Whether the member was added as a permanent learner, which does not ask for promotion by itself.
     package var staysLearner: Bool
 
     package init(
@@ -33,7 +33,7 @@ package struct Member: Hashable, Sendable {
 extension StateMachine {
     package static let membersMax = 64
 
-    /// In order of their ids.
+    /// The members, sorted by ID.
     package var sortedMembers: [Member] { members.values.sorted { $0.id < $1.id } }
 
     mutating func set(_ member: Member) -> Outcome {

@@ -40,7 +40,8 @@ final class TreeNode: @unchecked Sendable {
 
 /// Records in key order; copying it is O(1).
 package struct OrderedTree: Sendable {
-    /// While readers hold a snapshot, a write copies a node of each level: narrow nodes keep that small.
+    /// The maximum width of a node. While readers hold a snapshot, a write copies one node of each level, so narrow
+    /// nodes keep writes cheap.
     static let widthMax = 16
     static let widthMin = 4
     var root = TreeNode(records: [])
@@ -210,7 +211,8 @@ extension OrderedTree {
         return (nil, node.records.count > widthMax ? splitLeaf(node, appending: i == node.count - 1) : nil)
     }
 
-    /// Keys that arrive in order leave full leaves behind.
+    /// Splits a full leaf. When appending, the left one stays full, so that keys that arrive in order leave full
+    /// leaves.
     private static func splitLeaf(_ node: TreeNode, appending: Bool) -> Split {
         let middle = appending ? widthMax : node.records.count / 2
         let right = TreeNode(records: Array(node.records[middle...]))

@@ -7,7 +7,7 @@ import Raft
 /// A follower that was sent a snapshot, or is being sent one, needs the log from there on.
 struct LogHold: Sendable {
     let peer: PeerID
-    /// It has everything up to here, or will have it.
+    /// The index up to which the follower has the log, or will have it after the snapshot.
     var index: LogIndex
     /// When the hold expires; nil while the snapshot is being sent.
     var until: Int64?
@@ -46,7 +46,8 @@ extension ReplicaCore {
         return holds.reduce(tail) { min($0, $1.index) }
     }
 
-    /// nil: it has caught up, or does not answer any more.
+    /// Advances the hold on the log to the peer's progress. Returns nil once the peer has caught up or has stopped
+    /// making progress.
     private func follow(_ hold: LogHold, has match: LogIndex, _ tail: LogIndex) -> LogHold? {
         var hold = hold
         guard let until = hold.until else { return hold }

@@ -15,7 +15,7 @@ package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
 package enum ReplicaFailure: Error, Hashable, Sendable {
     /// Nothing was appended anywhere.
     case noLeader
-    /// It may have been appended.
+    /// The proposal may have been appended.
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
@@ -38,7 +38,7 @@ package struct ReplicaOutput: Sendable {
     package var alarms: [StateAlarm] = []
     /// The state is wrong: mark its database as invalid until a snapshot is installed.
     package var condemnsState = false
-    /// To be executed on another thread; `executed` takes the result.
+    /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
     /// The log up to here is no longer needed; removing it may wait.
     package var compactLog: LogIndex?
@@ -84,8 +84,8 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
     package var sessionIdleMilliseconds: Int64 = 3_600_000
-    /// The same while the session table is full. Must exceed `answerMilliseconds`, or sessions with waiting proposals
-    /// could end.
+    /// The idle time after which a session ends while the session table is full. Must exceed `answerMilliseconds`, or
+    /// sessions with waiting proposals could end.
     package var crowdedIdleMilliseconds: Int64 = 60_000
     /// Entries kept behind the durable state for followers that lag.
     package var logTailEntries: UInt64 = 4096
@@ -99,8 +99,8 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var logBytesFullMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
-    /// Work of one output: applied entries, visited keys, changes and notices together. The next output continues with
-    /// the rest.
+    /// The limit on the work of one output: applied entries, visited keys, changes and notices together. The next
+    /// output continues with the rest.
     package var applyWorkMax = 10_000
     /// Replicas compare their states after every so many entries; must be the same on all of them.
     package var hashEntries: UInt64 = 256
@@ -120,7 +120,7 @@ package struct ReplicaLimits: Hashable, Sendable {
 package struct ChangeCounts: Hashable, Sendable {
     package var puts: UInt64 = 0
     package var deletes: UInt64 = 0
-    /// With more than one change.
+    /// The number of transactions with more than one change.
     package var transactions: UInt64 = 0
     package init() {}
 
@@ -147,7 +147,7 @@ package struct ReplicaCore: Sendable {
     private var lateness: Lateness
     var output = ReplicaOutput()
     var proposals: ProposalTable
-    /// From other peers, to be appended once the shell has reported the time.
+    /// Proposals that other peers forwarded. They are appended once the shell has reported the time.
     var incoming: [(peer: PeerID, list: [ForwardedProposal])] = []
     var reads = ReadTable()
     var duties: LeaderDuties
@@ -158,7 +158,7 @@ package struct ReplicaCore: Sendable {
     var staged: StateMachine?
     var installing: SaveID?
     var committed = CommittedEntries()
-    /// Entries, visited keys, changes and notices of this output.
+    /// The work done for the current output, counted as for `applyWorkMax`.
     var appliedWork = 0
     var lastTransfer: UInt64
     var agreement = StateAgreement()
@@ -167,12 +167,12 @@ package struct ReplicaCore: Sendable {
     /// The index up to which changes were handed to the state database.
     var toldState: LogIndex
     var reported: ActingRole?
-    /// Since when there is no leader, as far as this peer knows; nil while there is one.
+    /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
     /// Members of the first configuration, until the directory has them.
     let initialMembers: [Member]
     var versions: VersionAgreement
-    /// For a witness: the members' addresses as others told them, and the log index of that list.
+    /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var toldMembers: (index: LogIndex, members: [Member])?
     var shortage = DiskShortage()
     var troubles = TroubleReports()
@@ -181,8 +181,8 @@ package struct ReplicaCore: Sendable {
     package internal(set) var awaitsState: Bool
 
     /// `seed` must differ from boot to boot. `state` is the one on disk at `restored.snapshot`; if it is damaged,
-    /// nothing is served before another one has been fetched. `awaitsState`: `state` has only the members, and
-    /// `stateRead` brings the rest. `understands`: the newest version of entries.
+    /// nothing is served before another one has been fetched. With `awaitsState`, `state` has only the members, and
+    /// `stateRead` brings the rest. `understands` is the newest supported version of entries.
     package init(
         id: PeerID, settings: RaftSettings, limits: ReplicaLimits, restored: Restored, state: StateMachine,
         initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, awaitsState: Bool = false,
@@ -220,7 +220,7 @@ package struct ReplicaCore: Sendable {
         if raft.configuration.allVoters == [id] { startAlone() }
     }
 
-    /// No other member can lead: this one does not wait for the election timeout.
+    /// Campaigns without waiting for the election timeout. For a member that is the only one that can lead.
     private mutating func startAlone() {
         for _ in 0...raft.settings.electionTicksMax where raft.leadership.role == .follower { raft.tick() }
     }
@@ -260,15 +260,15 @@ package struct ReplicaCore: Sendable {
 
     package var view: KVView { state.view }
     package var watchCount: Int { hub.count }
-    /// Committed entries that are not applied yet.
+    /// The number of committed entries that are not applied yet.
     package var lag: UInt64 { raft.commitIndex.distance(after: state.appliedIndex) }
-    /// Notices to watchers in the next output.
+    /// The number of notices to watchers in the next output.
     package var noticesGathered: Int { output.notices.count }
     /// The members of the last applied configuration: no election can undo it.
     package var committedConfiguration: Configuration {
         raft.configuration(at: state.appliedIndex) ?? raft.configuration
     }
-    /// This program is too old for what the cluster writes.
+    /// Whether this program is too old for the entries that the cluster writes.
     package var isOutdated: Bool { versions.fault != nil }
     /// Why this replica has stopped.
     package var fault: String? { raft.fault ?? versions.fault }
@@ -288,8 +288,8 @@ package struct ReplicaCore: Sendable {
         return known.values.sorted { $0.id < $1.id }
     }
 
-    /// The most time that one clock report can add. In a longer gap the process was suspended or its clock jumped, so
-    /// it could not serve clients.
+    /// The limit on the time that one clock report can add. In a longer gap the process was suspended or its clock
+    /// jumped, so it could not serve clients.
     package static let silenceMillisecondsMax: Int64 = 1000
 
     /// Whether a timeout now expires before the granted sleep ends. The shell must then call `rest` again.
@@ -322,7 +322,7 @@ package struct ReplicaCore: Sendable {
         tick(atMost: ticksToRest - 1)
     }
 
-    /// Time passed. To be called after inputs and before `takeOutput`: appended entries get this time.
+    /// Advances the clock. Call it after the inputs and before `takeOutput`, because appended entries get this time.
     package mutating func advance(to time: Int64) {
         // A lease that holds at this moment may serve the reads that came before it.
         if raft.settings.leaseReads { dispatchReads() }

@@ -7,7 +7,7 @@ package struct StateChanges: Sendable {
     /// The index that these changes follow on: a database that lacks entries up to it would have a gap.
     package var after = LogIndex.zero
     package var events: [RevisionEvents] = []
-    /// nil: the lease ended.
+    /// The changed leases; `lease` is nil for one that ended.
     package var leases: [(id: LeaseID, lease: Lease?)] = []
     package var sessions: [(client: ClientID, session: Session?)] = []
     package var members: [Member] = []
@@ -30,7 +30,7 @@ package struct StateCounters: Hashable, Sendable {
     package var clusterVersion = EntryFormat.oldest
     package init() {}
 
-    /// No store gets this far.
+    /// The highest valid revision, which no real store reaches.
     package static let revisionMax = Revision(1 << 62)
 
     /// Whether a real store can have these counters.
@@ -54,7 +54,7 @@ extension StateMachine {
     /// How many revisions wait to be written.
     package var unsavedRevisions: Int { unsaved.events.count }
 
-    /// Everything since the last call.
+    /// Returns the changes since the last call.
     package mutating func takeChanges() -> StateChanges {
         var changes = unsaved
         unsaved = StateChanges()
@@ -105,7 +105,8 @@ extension StateMachine {
         discardChanges()
     }
 
-    /// Only a contiguous run of revisions that ends at the current one is usable.
+    /// Rebuilds the event window from stored history. Only a contiguous run of revisions that ends at the current one
+    /// is used.
     private mutating func restoreWindow(_ history: [RevisionEvents]) {
         var first = history.count
         var expected = revision

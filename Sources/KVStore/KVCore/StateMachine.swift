@@ -30,11 +30,11 @@ package struct StateMachine: Sendable {
     package internal(set) var window = EventWindow(floor: Revision(1))
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
-    /// Keys and values, with overhead.
+    /// The size of all keys and values, including overhead.
     package internal(set) var stateBytes = 0
     /// The sum of the hashes of all records, updated incrementally.
     var recordsHash: UInt64 = 0
-    /// Of all members.
+    /// The hash of all members.
     var membersHash: UInt64 = 0
     /// The changes that the state database lacks.
     var unsaved = StateChanges()
@@ -170,7 +170,7 @@ struct Change {
 }
 
 extension StateMachine {
-    /// `complete` copies to the new record what it keeps of the old one.
+    /// Stores a record and returns the previous one. `complete` copies the fields that carry over from the old record.
     mutating func put(
         _ wanted: KeyValue, _ change: inout Change, _ complete: (inout KeyValue, KeyValue) -> Void
     ) -> KeyValue? {

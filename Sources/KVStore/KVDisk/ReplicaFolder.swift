@@ -14,7 +14,7 @@ package struct ReplicaFolder: Sendable {
     private let found: LogStore.Found
     package let log: LogStore
 
-    /// As `ReplicaDisk(path:)`.
+    /// Opens the directory. The parameters are those of `ReplicaDisk(path:)`.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil
@@ -78,15 +78,15 @@ package struct ReplicaStart: Sendable {
     package var restored: Restored
     /// The state as on disk; while it is not read yet, only the members and their addresses.
     package let machine: StateMachine
-    /// nil: the state is read while the replica already takes part.
+    /// The loaded state; nil if it is loaded in the background while the replica already takes part in Raft.
     package let state: FoundState?
 
     package init(_ disk: ReplicaDisk) {
         (restored, machine, state) = (disk.restored, disk.machine, disk.found)
     }
 
-    /// Starts from the log alone, before it is known how far entries are applied. nil: the log is new, the members are
-    /// not known, or no other member could lead meanwhile.
+    /// Starts from the log alone, before the applied index is known. Returns nil if the log is new, the members are
+    /// unknown, or no other member could lead meanwhile.
     package init?(_ log: LogStore, _ found: LogStore.Found, _ copy: MembersCopy) throws(DiskError) {
         guard !found.isNew, !copy.configuration.voters.isEmpty,
             (found.configuration ?? copy.configuration).allVoters.count > 1

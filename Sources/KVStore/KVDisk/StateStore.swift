@@ -15,7 +15,7 @@ package final class StateStore: Sendable {
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
-        /// As found at startup.
+        /// The database schema as it was found at startup.
         var schema = Schema()
         /// The members as of the last write, and as the copy has them.
         var present: MembersCopy?
@@ -33,14 +33,15 @@ package final class StateStore: Sendable {
     /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
     let reusable = Atomic<Int>(0)
 
-    /// The cluster to which the state belongs; written with it, and compared at startup. nil: not known here.
+    /// The cluster that the state belongs to; nil if it is not known here. It is written with the state and compared at
+    /// startup.
     let cluster: UInt64?
     let members: (any MembersMedium)?
     /// Asked while the database is read; reading ends when it returns false.
     let isWanted: @Sendable () -> Bool
 
-    /// Throws `.damaged` when the file is no database at all. `vfs`: in simulations, SQLite's name for a twin of the
-    /// files.
+    /// Opens the database. Throws `.damaged` if the file is not a database at all. In simulations, `vfs` names the
+    /// SQLite VFS that simulates the files.
     package init(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -66,8 +67,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// A file that is no database is not touched: an empty store stands in for it until it is known whether this member
-    /// can get its state elsewhere.
+    /// Opens the database. A file that is not a database is left untouched: an empty store stands in for it until it is
+    /// known whether this member can get its state elsewhere.
     static func openOrStandIn(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -114,7 +115,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// Everything written is synced when this returns. Returns the applied index.
+    /// Syncs everything that was written, and returns the applied index.
     package func checkpoint() throws(DiskError) -> LogIndex {
         try locked { guarded throws(DiskError) in
             try copyMembers(&guarded)
@@ -154,7 +155,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// `Mutex` passes typed errors through only when told so.
+    /// Runs `body` under the lock. The error travels in a `Result`, to keep its type.
     func locked<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         let result: Result<T, DiskError> = guarded.withLock { guarded in
             do throws(DiskError) { return .success(try body(&guarded)) } catch { return .failure(error) }

@@ -21,11 +21,11 @@ package enum EtcdWatchRequest {
         var id: Int64 = 0
         /// The client filters out no kind of change.
         var wantsAll: Bool { !noPut && !noDelete }
-        /// No key can be in the range.
+        /// Whether the range cannot contain any key.
         var isEmpty: Bool { range.upper.map { !(range.lower < $0) } ?? false }
     }
 
-    /// nil: the message has no known request.
+    /// Decodes a watch request; nil if the message contains no known request.
     package init?(_ message: [UInt8]) throws(GRPCStatus) {
         var reader = ProtobufReader(message)
         var found: (field: UInt32, body: ProtobufReader)?

@@ -74,7 +74,8 @@ extension FormTable {
         }
     }
 
-    /// Larger numbers than 2⁵³ are not exact where JSON's numbers are floating-point.
+    /// Reads an integer from a JSON number or string. A floating-point number above 2⁵³ is rejected, because it is not
+    /// exact.
     private static func whole<Number: FixedWidthInteger>(_ json: JSON, as type: Number.Type) -> Number? {
         switch json {
         case .int(let value): Number(exactly: value)
@@ -84,7 +85,7 @@ extension FormTable {
         }
     }
 
-    /// Of both alphabets, with padding or without.
+    /// Decodes standard or URL-safe base64, with or without padding.
     private static func base64(_ text: String) -> [UInt8]? {
         if let bytes = Base64.bytes(text) { return bytes }
         var standard = text.replacing("-", with: "+").replacing("_", with: "/")

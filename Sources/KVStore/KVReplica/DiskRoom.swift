@@ -13,7 +13,7 @@ package struct DiskSpace: Hashable, Sendable {
         self.totalBytes = totalBytes
     }
 
-    /// nil: the file system gives no answer. May take as long as the disk hangs.
+    /// Measures the file system of `path`; nil if that fails. Blocks for as long as the disk hangs.
     package init?(of path: String) {
         var facts = statvfs()
         guard statvfs(path, &facts) == 0 else { return nil }
@@ -40,7 +40,8 @@ package struct DiskRoom: Sendable {
         return min(Self.bytesMinDefault, space.totalBytes / Self.partDefault)
     }
 
-    /// `reusableBytes`: free space within the database. Returns whether `isLow` changed.
+    /// Records a measurement and returns whether `isLow` changed. `reusableBytes` is the free space inside the
+    /// database.
     package mutating func note(_ space: DiskSpace, reusableBytes: Int) -> Bool {
         let mark = bytesMin(of: space)
         let (room, isMuch) = space.freeBytes.addingReportingOverflow(min(max(0, reusableBytes), mark / 2))

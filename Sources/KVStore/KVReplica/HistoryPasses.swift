@@ -13,15 +13,15 @@ package struct HistoryPiece: Sendable {
 /// Pieces of history in memory.
 package struct HistoryPasses: Sendable {
     package static let bytesMax = 32 << 20
-    /// The most ranges whose deliveries are remembered with a piece.
+    /// The maximum number of ranges whose deliveries are cached with a piece.
     package static let rangesMax = 8
 
     private struct Pass {
-        /// Revisions `after + 1 ...`, without a gap.
+        /// The revision before the first one. The pass has the following revisions without a gap.
         var after: Revision
         var items: [RevisionEvents]
         var bytes: Int
-        /// Watches of the same range get the same arrays.
+        /// The deliveries by range, so that watches of the same range share the same arrays.
         var told: [(range: KeyRange, piece: HistoryPiece)] = []
         var last: Revision { Revision(after.rawValue &+ Int64(items.count)) }
 
@@ -33,7 +33,7 @@ package struct HistoryPasses: Sendable {
             bytes += piece.ownBytes
         }
     }
-    /// Ordered by last use, the latest at the end.
+    /// The passes, ordered by last use with the latest at the end.
     private var passes: [Pass] = []
     package private(set) var bytes = 0
 
@@ -55,7 +55,7 @@ package struct HistoryPasses: Sendable {
         while bytes > Self.bytesMax, !passes.isEmpty { bytes -= passes.removeFirst().bytes }
     }
 
-    /// The deliveries after a revision, up to the end of one piece; nil: they must be read.
+    /// The deliveries after a revision, up to the end of one piece; nil if they must be read.
     package mutating func next(_ range: KeyRange, after: Revision) -> HistoryPiece? {
         guard let found = passes.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
         var pass = passes.remove(at: found)
@@ -85,7 +85,7 @@ extension HistoryPiece {
         }
     }
 
-    /// nil: there are none.
+    /// The changes of `items` within `range`; nil if `items` is empty.
     init?(_ items: ArraySlice<RevisionEvents>, _ range: KeyRange) {
         guard let first = items.first, let last = items.last else { return nil }
         self.first = first.revision

@@ -26,7 +26,7 @@ final class PeerLink: @unchecked Sendable {
     private var isDialling = false
     private var isClosed = false
     private var isDirty = false
-    /// There was a connection before this dial.
+    /// Whether there was a connection before this dial.
     private var wasConnected = false
     private var backoffMilliseconds: Int64 = 10
     private var connectedAt: Int64 = 0
@@ -45,7 +45,8 @@ final class PeerLink: @unchecked Sendable {
         self.events = events
     }
 
-    /// Only the address matters: after other changes of the member a new connection would lose the messages in flight.
+    /// Whether this link can stay in use for `other`. Only the address matters: reconnecting after other changes of the
+    /// member would lose the messages in flight.
     func leads(to other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     func dial() {
@@ -105,8 +106,8 @@ final class PeerLink: @unchecked Sendable {
         eventLoop.scheduleTask(in: .milliseconds(wait)) { [self] in dial() }
     }
 
-    /// The other side ended the connection: dialling again tells whether its process still lives. If it ended soon, the
-    /// other side refused it.
+    /// Handles a connection that the other side closed. Dialling again shows whether its process still lives. If the
+    /// connection was short-lived, the other side refused it.
     private func ended(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
         channel = nil
@@ -153,7 +154,7 @@ final class PeerLink: @unchecked Sendable {
         return failed.errnoCode == ECONNREFUSED || failed.errnoCode == ECONNRESET
     }
 
-    /// False when it was dropped.
+    /// Queues a message. Returns false if it was dropped.
     func write(_ message: PeerMessage) -> Bool {
         guard let channel, channel.isWritable else {
             tally.sentFailures.wrappingAdd(1, ordering: .relaxed)

@@ -21,8 +21,8 @@ package struct PeerAddress: Hashable, Sendable {
     var member: Member { Member(id: id, name: name, host: host, port: port) }
 }
 
-/// Mutual TLS between peers, as PEM texts; both sides must show a certificate of `authority`, and the dialling side one
-/// that is among `names`.
+/// Mutual TLS between peers, in PEM. Both sides must present a certificate from the CA in `authorityPEM`, and the
+/// dialling side's must have one of `names`.
 package struct PeerTLS: Hashable, Sendable {
     package var certificatePEM: String
     package var keyPEM: String
@@ -46,23 +46,24 @@ package struct ReplicaConfiguration: Sendable {
     package var dataDirectory: String
     package var id: PeerID
     package var name: String
-    /// Members must have the same one to connect. A restored directory, or one that joined, has its own.
+    /// The cluster's ID; only members with the same ID connect. A restored directory, or one that joined, has its own.
     package var clusterID: UInt64
-    /// The clusters that this one replaces: their members are told to end.
+    /// The IDs of the clusters that this one replaces. Their members are asked to stop.
     var supersedes: [UInt64] = []
     /// The cluster's ID by the flags; a joining member asks with it for the real one.
     package var configuredClusterID: UInt64
     /// The members of a new cluster, this one included. Ignored when the data directory already has a log.
     package var initialPeers: [PeerAddress]
-    /// Which of them is the witness; must be the same on every member, and is part of the cluster's ID.
+    /// The initial peer that is the witness, if any. It must be the same on every member, and is part of the cluster's
+    /// ID.
     package var witness: PeerID?
-    /// True: this peer is no initial member; it waits until a leader adds it (`initialPeers`: the members that it may
-    /// hear from).
+    /// Whether this peer joins an existing cluster. It then waits until a leader adds it, and `initialPeers` lists the
+    /// members that may contact it.
     package var joins = false
     package var listenHost: String
-    /// 0: any free port (tests).
+    /// The port for peers; 0 picks any free port (for tests).
     package var listenPort: Int
-    /// nil: plain TCP, allowed on loopback only.
+    /// TLS between peers; nil for plain TCP, which is allowed only on loopback.
     package var tls: PeerTLS?
     package var raft = RaftSettings()
     package var tickMilliseconds = ReplicaLimits().tickMilliseconds
@@ -70,10 +71,10 @@ package struct ReplicaConfiguration: Sendable {
     package var holdMilliseconds = ReplicaLimits().holdMilliseconds
     package var proposalBytesMax = ReplicaLimits().proposalBytesMax
     package var pendingProposalsMax = ReplicaLimits().pendingMax
-    /// While the current state is larger, writes that make it grow are refused.
+    /// The size limit of the current state. Above it, writes that make the state grow are refused.
     package var stateBytesMax = ReplicaLimits().stateBytesMax
-    /// With less free space the disk counts as nearly full; 0: a twentieth of the file system, at most 256 MiB; below
-    /// 0: never.
+    /// The free space below which the disk counts as nearly full. 0 selects a twentieth of the file system, at most 256
+    /// MiB; a negative value disables the check.
     package var diskFreeBytesMin = 0
     /// How much history this replica keeps when it leads.
     package var compaction = ReplicaLimits().compaction
@@ -85,11 +86,11 @@ package struct ReplicaConfiguration: Sendable {
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = ReplicaLimits().applyKeysMax
-    /// Entries, changes and notices of one output.
+    /// The limit on the entries, changes and notices of one output.
     package var applyWorkMax = ReplicaLimits().applyWorkMax
     /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
-    /// After this time a round of the loop ends, and long work continues in the next one.
+    /// The time limit of one round of the loop; long work continues in the next round.
     package var roundMilliseconds: Int64 = 20
     /// A connection on the peer port that has not identified its peer by then is closed.
     package var helloMilliseconds: Int64 = 5000
@@ -99,7 +100,7 @@ package struct ReplicaConfiguration: Sendable {
     package var fatal: @Sendable (String) -> Void = { _ in exit(1) }
     /// Called once on the replica's thread, before this member votes in a cluster that it founds with others.
     package var willFound: @Sendable () throws -> Void = {}
-    /// Called before `fatal`: this member has no data, and its cluster has.
+    /// Called before `fatal` if this member has no data although its cluster has.
     package var wasRefused: @Sendable () -> Void = {}
 
     package init(
@@ -146,7 +147,8 @@ package struct ReplicaConfiguration: Sendable {
     /// Logs only errors that end the replica.
     package mutating func silence() { logger.logLevel = .critical }
 
-    /// Plain TCP is for loopback only; a replica is among its own initial peers unless it joins.
+    /// Checks the configuration. Plain TCP is for loopback only, and a replica must be among its initial peers unless
+    /// it joins.
     package func validate() throws(ConfigurationError) {
         let isLoopback = listenHost.hasPrefix("127.") || listenHost == "::1" || listenHost == "localhost"
         if tls == nil, !isLoopback {

@@ -22,21 +22,21 @@ final class StateWriter: @unchecked Sendable {
     private let checkpointMilliseconds: Int64
     private let store: StateStore
     private let eventLoop: any EventLoop
-    /// Its batches take long, and no caller waits for them.
+    /// The writing thread. It has a low priority, because its batches take long and no caller waits for them.
     private let thread = WorkerThread("state", niceness: 5)
     private let syncs: DurationHistogram
     private let durable: @Sendable (LogIndex) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
     private var isBusy = false
-    /// Some writes are not synced by a checkpoint yet.
+    /// Whether some writes have not been synced by a checkpoint yet.
     private var isDirty = false
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64
     private var logBytesAtCheckpoint = 0
     private(set) var times: RevisionTimes
 
-    /// `revision`: the one that the store has.
+    /// `revision` is the one that the store has.
     init(
         _ store: StateStore, at revision: Revision, _ eventLoop: any EventLoop, checkpointMilliseconds: Int64,
         syncs: DurationHistogram,

@@ -27,7 +27,7 @@ package struct StoreIdentity: Hashable, Sendable {
         self.supersedes = supersedes.filter { $0 != cluster }.suffix(Self.supersedesMax)
     }
 
-    /// nil: the directory has none.
+    /// Reads the identity of a data directory; nil if it has none.
     package init?(_ directory: String) throws(ConfigurationError) {
         guard access("\(directory)/\(Self.pendingFileName)", F_OK) != 0 else {
             throw ConfigurationError("\(directory) was not made completely: remove it and begin again")
@@ -71,8 +71,8 @@ package struct StoreIdentity: Hashable, Sendable {
         ["state.sqlite", "members"].contains { access("\(directory)/\($0)", F_OK) == 0 }
     }
 
-    /// Durable when it returns. With `making`, that makes the data in between, and the directory is refused until both
-    /// are complete. Without it, an interrupted write leaves the directory as it was.
+    /// Writes the identity durably. `making`, if given, creates the data in between, and the directory is refused until
+    /// both are complete. Without it, an interrupted write leaves the directory as it was.
     package func write(to directory: String, making: (() throws -> Void)? = nil) throws {
         let old = supersedes.map { "\nsupersedes \(String($0, radix: 16))" }.joined()
         let text = """

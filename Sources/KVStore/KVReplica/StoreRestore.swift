@@ -64,9 +64,9 @@ package struct StoppedStore: Sendable {
     package var clusters: [UInt64] {
         (identity?.supersedes ?? []) + [identity?.cluster ?? disk.state.copiedMembers()?.cluster].compactMap { $0 }
     }
-    /// It stores no keys: nothing can be recovered from it.
+    /// Whether this is the store of a witness, which has no keys to recover.
     package var isWitness: Bool { identity?.isWitness ?? false }
-    /// Leaves enough room for later revisions.
+    /// The highest revision that may be restored. It leaves enough room for later ones.
     private static let revisionMax: Int64 = 1 << 62
     private let disk: ReplicaDisk
 
@@ -96,7 +96,7 @@ package struct StoppedStore: Sendable {
         self.configuration = configuration
     }
 
-    /// The same export as from a running member.
+    /// An export of the stored state, in the same form as a running member's.
     package func export() -> StoreExport {
         StoreExport(
             snapshot: machine.snapshot, leases: machine.leases.sorted, members: machine.sortedMembers,

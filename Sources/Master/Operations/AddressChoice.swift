@@ -19,7 +19,7 @@ package struct AddressChoice: Sendable {
     package var candidates: [Candidate]
     /// The kernel's table of IPv4 routes, as `/proc/net/route` shows it.
     package var routes: String
-    /// That of IPv6 routes, as `/proc/net/ipv6_route` shows it.
+    /// The IPv6 routes, as `/proc/net/ipv6_route` shows them.
     package var routesV6: String
 
     package init(candidates: [Candidate], routes: String, routesV6: String = "") {
@@ -28,7 +28,7 @@ package struct AddressChoice: Sendable {
         self.routesV6 = routesV6
     }
 
-    /// An address of the other machine's family, else of `family`. nil: no address is certainly reachable.
+    /// This machine's address in the family of `other`, or else in `family`; nil if no address is certainly reachable.
     package func address(towards other: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
         let family = other?.family ?? family
         let usable = usable(family)

@@ -13,7 +13,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var dnsAddress = "10.96.0.10"
     package var clusterDomain = "cluster.local"
     package var podNetwork = "10.244.0.0/16"
-    /// Of clusters with IPv4 alone. The others have one for each family.
+    /// The prefix length of a node's pod range in an IPv4-only cluster. Other clusters use the next two fields.
     package var nodePrefix = "24"
     package var nodePrefixV4 = "24"
     package var nodePrefixV6 = "64"
@@ -24,11 +24,11 @@ package struct ClusterSettings: Hashable, Sendable {
     package var proxy = "true"
     package var seccompDefault = "false"
     package var podProcessesMax = "-1"
-    /// Lists with commas, and an address; empty: as usual.
+    /// The service account settings: comma-separated lists and a URL. Empty values select the defaults.
     package var serviceAccountIssuer = ""
     package var apiAudiences = ""
     package var jwksURI = ""
-    /// `true` or `false`.
+    /// Whether pod tokens get an extended lifetime: `true` or `false`.
     package var extendsTokens = "true"
     /// Each master may come to run the controller of load balancers.
     package var cloudProvider = "none"
@@ -52,12 +52,12 @@ package struct ClusterSettings: Hashable, Sendable {
         "seccomp-default", "pod-max-pids"
     ]
 
-    /// Without a value: `--name`, or `--no-name`.
+    /// The flags without a value: `--name` or `--no-name`.
     private static let switches: Set<String> = ["network-policy", "proxy", "seccomp-default"]
-    /// Those that need not be the same on all workers.
+    /// The flags that need not be the same on all workers.
     private static let recommendedNames: Set<String> = ["seccomp-default", "pod-max-pids"]
 
-    /// Members that a master of another version does not send get their defaults.
+    /// Parses a master's settings. Fields that a master of another version does not send get their defaults.
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []
         for (name, path) in Self.names { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }
@@ -75,7 +75,8 @@ package struct ClusterSettings: Hashable, Sendable {
     /// Flags of `tern worker` that differ from the defaults.
     package var workerFlags: [String] { workerFlags(without: []) }
 
-    /// `own`: names of flags that a worker has from its operator; they replace what the cluster only recommends.
+    /// The flags for a worker. `own` names the flags that its operator set, which override the cluster's
+    /// recommendations.
     package func workerFlags(without own: Set<String>) -> [String] {
         let replaced = Self.recommendedNames.intersection(own)
         return flags { Self.workerNames.contains($0) && !replaced.contains($0) }

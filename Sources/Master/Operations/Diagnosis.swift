@@ -5,7 +5,7 @@ import API
 /// The result of one check.
 package struct Finding: Hashable, Sendable {
     package var subject: String
-    /// nil: the check found no problem.
+    /// The problem; nil if the check found none.
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
@@ -23,7 +23,7 @@ package struct Finding: Hashable, Sendable {
 package struct MasterFacts: Sendable {
     package var name: String
     package var host: String
-    /// nil: it does not answer.
+    /// The master's metrics; nil if it does not answer.
     package var metrics: MetricsText?
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
@@ -187,7 +187,7 @@ package enum Diagnosis {
 
     // MARK: - Certificates
 
-    /// `end`: seconds since 1970.
+    /// Checks the expiry of a certificate. `end` is in seconds since 1970.
     package static func certificate(_ subject: String, end: Double, now: Double, isAuthority: Bool) -> Finding {
         let days = Int((end - now) / day)
         if isAuthority {
@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Permanently failed pods are left to their owners.
+    /// The finding for a pending or running pod, if it has a problem. Permanently failed pods are left to their owners.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

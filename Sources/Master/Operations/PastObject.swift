@@ -4,7 +4,7 @@ import API
 
 package struct PastObject: Hashable, Sendable {
     package var resource: GroupVersionResource
-    /// With kind and apiVersion.
+    /// The object, including its kind and apiVersion.
     package var tree: JSON
 
     package init(resource: GroupVersionResource, tree: JSON) {
@@ -12,7 +12,7 @@ package struct PastObject: Hashable, Sendable {
         self.tree = tree
     }
 
-    /// `deployments.apps/shop/web`.
+    /// The object's key, such as `deployments.apps/shop/web`.
     package var key: String { Self.key(resource, tree.namespace, tree.name) }
     package static func key(_ resource: GroupVersionResource, _ namespace: String, _ name: String) -> String {
         resource.groupResource + "/" + (namespace.isEmpty ? "" : "\(namespace)/") + name
@@ -71,7 +71,7 @@ package struct PastObject: Hashable, Sendable {
         }
     }
 
-    /// The reason why the object is not restored; nil: it is.
+    /// The reason why the object is not restored; nil if it is restored.
     var reasonToLeave: String? {
         switch resource.resource {
         case "events", "leases", "certificatesigningrequests": return "short-lived"

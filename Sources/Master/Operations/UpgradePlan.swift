@@ -8,11 +8,11 @@ package struct MemberVersion: Hashable, Sendable {
     package var role: Role
     package var name: String
     package var host: String
-    /// nil: unknown, since it does not answer.
+    /// The member's version; nil if it does not answer.
     package var version: ProgramVersion?
-    /// nil: unknown, since it does not answer or its program reports no commit.
+    /// The member's build; nil if it does not answer or reports no commit.
     package var build: ProgramBuild?
-    /// The member could not be asked for its commit: its version alone tells whether it is done.
+    /// Whether the member could not be asked for its commit. Its version alone then decides whether it is upgraded.
     package var isSilent = false
     package var isLeader: Bool
 
@@ -28,7 +28,7 @@ package struct MemberVersion: Hashable, Sendable {
         self.isLeader = isLeader
     }
 
-    /// Of a Node object.
+    /// Reads a worker's version from its Node.
     package init(node: JSON) {
         let addresses = node["status", "addresses"]?.elements ?? []
         let address = addresses.first { $0["type"]?.string == "InternalIP" }?["address"]?.string
@@ -37,7 +37,7 @@ package struct MemberVersion: Hashable, Sendable {
 }
 
 extension MetricsText {
-    /// The commit in `kubernetes_build_info`; nil: the program reports none.
+    /// The commit in `kubernetes_build_info`; nil if the program reports none.
     package var build: ProgramBuild? {
         samples["kubernetes_build_info"]?.first.flatMap { ProgramBuild(metricLabels: $0.labels) }
     }
@@ -46,11 +46,11 @@ extension MetricsText {
 package struct UpgradePlan: Sendable {
     /// How the members are started.
     package enum Home: Sendable { case services, developmentCluster }
-    /// Daily backups are up to 25 hours apart.
+    /// The age at which a backup counts as old. Daily backups are up to 25 hours apart.
     static let backupHoursMax = 26.0
 
     package var target: ProgramVersion
-    /// The commit of this program; nil: unknown.
+    /// The commit of this program; nil if it is unknown.
     package var targetBuild: ProgramBuild?
     package var members: [MemberVersion]
     package var home: Home
@@ -58,7 +58,7 @@ package struct UpgradePlan: Sendable {
     package var formats: (now: Int, newest: Int)
     /// Findings about masters, nodes and certificates.
     package var findings: [Finding] = []
-    /// Seconds since the last backup; nil: there is none on this machine.
+    /// Seconds since the last backup; nil if there is none on this machine.
     package var backupAge: Double?
     /// The command that makes one.
     package var backupCommand: String

@@ -25,7 +25,7 @@ package struct SchedulerCore: Sendable {
     package private(set) var queue = SchedulingQueue()
     /// Pods that wait for a node, by key.
     private var waiting: [String: SchedulingPod] = [:]
-    /// Pods decided but not yet seen as bound, by key: the uid.
+    /// The uids of the pods that were assigned a node but are not yet seen as bound, by key.
     private var assumed: [String: String] = [:]
     /// Nodes on which room is made for a waiting pod, by its key.
     private var nominations: [String: String] = [:]
@@ -69,7 +69,7 @@ package struct SchedulerCore: Sendable {
         forget(key, now: now)
     }
 
-    /// The next decision, nil when no pod's turn is now.
+    /// The next scheduling decision; nil if no pod is due.
     package mutating func next(now: Int64, using random: inout some RandomNumberGenerator) -> Attempt? {
         while let key = queue.next(now: now) {
             guard let pod = waiting[key] else {
@@ -114,8 +114,8 @@ package struct SchedulerCore: Sendable {
         return nil
     }
 
-    /// For a pod that no node took: the search for pods that would have to go, as things stand now. nil when the pod
-    /// has a node or is gone, or when a node would take it by now; then it has its turn at once.
+    /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
+    /// is gone, or if it fits a node by now; in the last case it is queued again at once.
     package mutating func search(for pod: SchedulingPod) -> PreemptionSearch? {
         guard let current = waiting[pod.key], current.uid == pod.uid, assumed[pod.key] == nil else { return nil }
         let cycle = Cycle(current, snapshot)
@@ -153,7 +153,7 @@ package struct SchedulerCore: Sendable {
         removePod(pod.key, now: now)
     }
 
-    /// Leadership is lost: assumptions are void.
+    /// Drops all assumed pods and held devices after leadership is lost.
     package mutating func reset() {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Whether a listener asks its clients for certificates, and how it treats bad ones.
 package enum ClientCertificatePolicy: Sendable {
-    /// Not asked for.
+    /// The server does not request a client certificate.
     case none
     /// A client may show one; a bad one leaves the client without identity and `PeerVerdict.failure` says why.
     case optional
@@ -23,7 +23,7 @@ package final class PeerVerdict: Sendable {
 
     /// The verified leaf; nil when none was shown or it was bad.
     package var certificate: ClientCertificate? { facts.withLock { $0.certificate } }
-    /// Why the shown certificate was refused.
+    /// The reason why the client's certificate was refused, if it was.
     package var failure: String? { facts.withLock { $0.failure } }
     /// A resumed session skips the verification callback; then the listener judges the remembered certificate itself.
     package var isJudged: Bool { facts.withLock { $0.isJudged } }
@@ -84,7 +84,7 @@ package final class ServerTLS: Sendable {
         current = Mutex(try Self.make(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
-    /// The same from PEM texts.
+    /// Creates the settings from certificates and a key in PEM.
     package convenience init(
         certificatePEM: String, keyPEM: String, clientCAPEM: String? = nil, policy: ClientCertificatePolicy? = nil,
         alpn: [String] = ["h2", "http/1.1"]
@@ -93,14 +93,15 @@ package final class ServerTLS: Sendable {
         try self.init(identity: identity, clientCAPEM: clientCAPEM, policy: policy, alpn: alpn)
     }
 
-    /// New connections show this identity and, when `clientCAPEM` is given, trust this bundle.
+    /// Replaces the identity for new connections and, if `clientCAPEM` is given, the trusted CAs.
     package func replace(identity: TLSIdentity, clientCAPEM: String? = nil) throws(PKIError) {
         let bundle = clientCAPEM ?? current.withLock { $0.clientCAPEM }
         let made = try Self.make(identity, bundle, frontProxyCAPEM, policy, alpn, rules)
         current.withLock { $0 = made }
     }
 
-    /// The handler for a new connection and the verdict it will fill in. The handler comes first in the pipeline.
+    /// The TLS handler for a new connection, and the object in which it records the result of verifying the client. The
+    /// handler comes first in the pipeline.
     package func makeHandler() -> (handler: NIOSSLServerHandler, verdict: PeerVerdict) {
         let (context, trust) = current.withLock { ($0.context, $0.trust) }
         let verdict = PeerVerdict()

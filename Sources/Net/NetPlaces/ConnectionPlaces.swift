@@ -19,7 +19,7 @@ package final class ConnectionPlaces: Sendable {
             self = host.hasPrefix("127.") || host == "::1" || host == Self.plain(local) ? .local : .host(host)
         }
 
-        /// The IP address, without the prefix of an IPv4-mapped one. nil: a Unix socket.
+        /// The IP address, without the prefix of an IPv4-mapped one; nil for a Unix socket.
         private static func plain(_ address: SocketAddress?) -> String? {
             guard let host = address?.ipAddress else { return nil }
             return host.hasPrefix("::ffff:") && host.contains(".") ? String(host.dropFirst(7)) : host
@@ -37,18 +37,19 @@ package final class ConnectionPlaces: Sendable {
     private let localMax: Int
     private let state: Mutex<State>
 
-    /// `hosts`: the limit for all remote hosts together; one host gets at most half. `local`: the limit for this
-    /// machine.
+    /// `hosts` is the limit for all remote hosts together, of which one host gets at most half. `local` is the limit
+    /// for this machine.
     package init(hosts: Int, local: Int) {
         localMax = local
         state = Mutex(State(hosts: FairPlaces(hosts)))
     }
 
-    /// At most `most` places for one host and for this machine, and twice as many for all other hosts together.
+    /// Allows `most` connections from each remote host and from this machine, and twice as many from all remote hosts
+    /// together.
     package convenience init(_ most: Int) { self.init(hosts: 2 * most, local: most) }
 
-    /// Takes a place until the connection is closed. False: its client has none left. `report` gets the client's
-    /// address on a refusal, at most once per `reportInterval`.
+    /// Takes a slot until the connection is closed. Returns false if its client has none left; `report` then gets the
+    /// client's address, at most once per `reportInterval`.
     package func admit(_ channel: any Channel, report: (String) -> Void = { _ in }) -> Bool {
         let client = Client(remote: channel.remoteAddress, local: channel.localAddress)
         guard reserve(client) else {

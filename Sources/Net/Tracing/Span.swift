@@ -13,19 +13,19 @@ package struct Span: Sendable {
     /// The numbers of OTLP's `SpanKind`.
     package enum Kind: UInt64, Sendable { case inside = 1, server = 2 }
 
-    /// Longer texts are cut, since clients choose some of them.
+    /// Longer strings are truncated, since clients choose some of them.
     static let textBytesMax = 256
 
     package var context: TraceContext
-    /// The span that caused this one; 0: none.
+    /// The ID of the parent span; 0 if there is none.
     package var parent: UInt64
     package var name: String
     package var kind: Kind
-    /// Seconds since 1970.
+    /// The start time in seconds since 1970.
     package var start: Double
     package var end: Double
     package var attributes: [(name: String, value: SpanValue)]
-    /// nil: the work succeeded.
+    /// The error message; nil if the work succeeded.
     package var failure: String?
 
     package init(
@@ -76,7 +76,8 @@ package struct Span: Sendable {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: value >> UInt64($0)) }
     }
 
-    /// Rounded to microseconds, because a Double cannot hold current timestamps more precisely.
+    /// Converts seconds to nanoseconds, rounded to microseconds because a Double cannot hold current timestamps more
+    /// precisely.
     private static func nanoseconds(_ seconds: Double) -> UInt64 {
         UInt64((max(0, min(seconds, 1.8e10)) * 1e6).rounded()) * 1000
     }
@@ -87,7 +88,7 @@ package struct Span: Sendable {
 }
 
 extension ProtobufWriter {
-    /// Repeated `KeyValue`.
+    /// Writes attributes as a repeated `KeyValue` field.
     fileprivate mutating func attributes(_ number: UInt32, _ attributes: [(name: String, value: SpanValue)]) {
         for (name, value) in attributes {
             message(number) { pair in

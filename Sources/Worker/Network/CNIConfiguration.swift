@@ -47,7 +47,7 @@ package enum CNIConfiguration {
         return merged == found ? present : text(merged)
     }
 
-    /// Whether another program or an operator added something. What cannot be read was not written by a worker.
+    /// Whether another program or an operator added something. A file that does not parse was not written by a worker.
     package static func hasAdditions(_ text: String) -> Bool {
         do {
             let found = try JSON.parse(text)
@@ -61,7 +61,7 @@ package enum CNIConfiguration {
         }
     }
 
-    /// Members that only `present` has stay.
+    /// Merges `new` into `present` recursively. Members that only `present` has stay.
     private static func updated(_ present: JSON, by new: JSON) -> JSON {
         guard let members = new.object?.members, present.object != nil else { return new }
         var merged = present

@@ -12,7 +12,7 @@ package enum OverlayBackend: String, Sendable, CaseIterable {
     /// Another program connects the pods.
     case foreign = "none"
 
-    /// For messages about a wrong one.
+    /// The valid names, for error messages.
     package static let names = "vxlan, host-gw or none"
 }
 
@@ -26,7 +26,7 @@ package final class Overlay {
     /// The bytes that the tunnel puts before a pod's frame without its own Ethernet header: headers of IP, UDP and
     /// VXLAN, and the inner Ethernet header.
     static func overheadBytes(_ family: IPFamily) -> UInt32 { family == .v4 ? 50 : 70 }
-    /// No link of the family carries less: the kernel switches IPv6 off below its minimum.
+    /// The lowest MTU that these families allow. The kernel switches IPv6 off below its minimum.
     static func leastMTU(_ families: [IPFamily]) -> UInt32 { families.contains(.v6) ? 1280 : 68 }
 
     /// Marks our routes over a device that others use too, so that a restarted worker finds them.
@@ -39,9 +39,10 @@ package final class Overlay {
     package private(set) var devices: [IPFamily: UInt32] = [:]
     /// The number of the packets that this node's tunnel takes; nil without one.
     package private(set) var tunnelNumber: UInt32?
-    /// Another program's device that has the usual number.
+    /// The name of another program's device that uses the default tunnel number, if any.
     package private(set) var rival: String?
-    /// nil until the first `reconcile`: then routes of an earlier run may still be there.
+    /// The peers whose routes are installed; nil until the first `reconcile`, when routes of an earlier run may still
+    /// exist.
     private var current: Set<OverlayPeer>?
     /// The nodes whose packets the tunnel may take, as of the last `reconcile`; nil without a tunnel.
     package private(set) var tunnelPeers: Set<IPAddress>?
@@ -51,9 +52,8 @@ package final class Overlay {
     /// The family of the addresses between which the tunnel runs.
     private var outer: IPFamily { me.addresses[0].family }
 
-    /// Makes the device for this node, or keeps the one that is there when it is the same. Routes stay as they are:
-    /// other nodes are reached through them until `reconcile` knows better. `number`: the tunnel's, if an operator
-    /// chose one.
+    /// Creates the device for this node, or keeps an existing one with the same settings. Routes stay, so that other
+    /// nodes remain reachable until `reconcile` updates them. `number` is the tunnel's, if an operator chose one.
     package init(me: OverlayPeer, backend: OverlayBackend, number: UInt32? = nil) throws(NetlinkError) {
         self.me = me
         self.backend = backend
@@ -150,8 +150,8 @@ package final class Overlay {
         case gone
     }
 
-    /// Sets again what vanished: another program removes routes, or the kernel does when a device goes down. A route of
-    /// somebody else to the same pods stays.
+    /// Restores entries that vanished because another program removed them or a device went down. Another program's
+    /// route to the same pods stays.
     package func restore() throws(NetlinkError) -> Loss {
         if backend == .vxlan {
             guard let index = links.index(of: Self.device), devices.values.first == index else { return .gone }
@@ -171,7 +171,7 @@ package final class Overlay {
         return wanted.routes.isEmpty ? .whole : .restored
     }
 
-    /// Those of the family to whose destinations the machine has a route, whoever set it.
+    /// The routes of this family whose destinations the machine already has a route to, from any source.
     private func presentWays(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
         let present = try links.destinations(family)
         return routes.filter { $0.destination.family == family && present.contains($0.destination) }
@@ -215,7 +215,7 @@ package final class Overlay {
         var address: IPAddress
         var mac: [UInt8]
         var device: UInt32
-        /// Of the tunnel that ends there.
+        /// The number of the tunnel that ends at this neighbour.
         var number: UInt32 = 0
     }
 

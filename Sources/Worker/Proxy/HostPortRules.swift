@@ -7,13 +7,13 @@ import Network
 /// A host port of one pod.
 package struct HostPortRule: Hashable, Sendable {
     package var transport: TransportProtocol
-    /// nil: every address of the node.
+    /// The address to match; nil for every address of the node.
     package var hostAddress: IPAddress?
     package var hostPort: UInt16
     package var podAddress: IPAddress
     package var podPort: UInt16
 
-    /// Nil for what is no port, no protocol or no address, and for a host address of another family than the pod's.
+    /// Returns nil for an invalid port, protocol or address, and for a host address of another family than the pod's.
     package init?(transport: String, hostAddress: String, hostPort: Int32, podAddress: String, podPort: Int32) {
         guard let transport = TransportProtocol(rawValue: transport), let pod = IPAddress(podAddress),
             let hostNumber = UInt16(exactly: hostPort), let podNumber = UInt16(exactly: podPort), hostNumber > 0,
@@ -28,7 +28,7 @@ package struct HostPortRule: Hashable, Sendable {
 
     package var family: IPFamily { podAddress.family }
 
-    /// Programs of the node may reach it through 127.0.0.1. The kernel has no such way for ::1.
+    /// Whether programs on the node may reach the port through 127.0.0.1. The kernel offers no such way for ::1.
     package var isOnLoopback: Bool {
         family == .v4 && hostAddress.map { IPFamily.v4.loopback.contains($0) } ?? true
     }

@@ -11,7 +11,8 @@ package final class PolicyAgent: Sendable {
     static let retryAfter: Duration = .seconds(1)
 
     private let firewall: Informer<PodFirewall>
-    /// Masters of earlier releases do not let nodes read these: then only pods that the firewall names are restricted.
+    /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; then only the pods that the
+    /// firewall names are restricted.
     private let isolations: Informer<PodIsolation>
     private let pods = Mutex(NodeFirewall())
     private let mustRepair = Mutex(false)
@@ -50,8 +51,8 @@ package final class PolicyAgent: Sendable {
         waker.yield()
     }
 
-    /// Returns once the pod's policies hold at its addresses: its containers may start then. A pod of the API waits
-    /// until a master has told the policies; a static pod runs without masters.
+    /// Returns once the pod's policies are enforced at its addresses, so that its containers may start. A pod from the
+    /// API waits until a master has sent the policies; a static pod does not.
     package func admit(_ pod: NetworkedPod) async throws {
         pods.withLock { $0.add(pod) }
         if !firewall.hasSynced && pod.isStatic { return }
@@ -59,7 +60,7 @@ package final class PolicyAgent: Sendable {
         try await table.apply { self.wanted }
     }
 
-    /// Both lists have come from a master.
+    /// Whether both informers have synced with a master.
     package var knowsPolicies: Bool { firewall.hasSynced && isolations.hasSynced }
 
     private var wanted: PodFirewall {
@@ -100,7 +101,7 @@ private actor PolicyTable {
 
     init(_ load: @escaping @Sendable (PodFirewall) throws -> Void) { self.load = load }
 
-    /// Another program may have changed it.
+    /// Forgets the applied table, because another program may have changed it.
     func forget() { applied = nil }
 
     func apply(_ newest: @Sendable () -> PodFirewall) throws {

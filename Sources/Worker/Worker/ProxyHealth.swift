@@ -15,7 +15,7 @@ struct ProxyHealth: Sendable {
     /// A change that did not reach the kernel for so long makes the proxy unhealthy.
     static let lateMilliseconds: Int64 = 60_000
 
-    /// nil before the first rules are in place.
+    /// The time of the last update of the rules; nil before the first.
     var lastUpdated: Int64?
     var oldestPending: Int64?
     /// The node is neither being deleted nor marked for it by the cluster autoscaler.
@@ -117,7 +117,7 @@ final class HealthCheckPorts: Sendable {
         }
     }
 
-    /// 200 while the node has a ready endpoint and the proxy works, else 503.
+    /// The response to a health check: 200 while the node has a ready endpoint and the proxy works, else 503.
     static func answer(_ health: ServiceHealth, isProxyHealthy: Bool) -> (status: Int, body: String) {
         let body = """
             {

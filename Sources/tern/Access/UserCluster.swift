@@ -57,7 +57,7 @@ struct UserCluster: Sendable {
     let http: HTTPClient
     let namespace: String
     private let endpoint: HTTPEndpoint
-    /// Stands before every path, where the API is behind a gateway.
+    /// The prefix of every path, if the API is behind a gateway.
     private let prefix: String
 
     init(_ context: UserContext) throws {
@@ -100,7 +100,7 @@ struct UserCluster: Sendable {
             method: "GET", endpoint: endpoint, target: prefix + target, headers: headers, timeout: .seconds(30))
     }
 
-    /// An object of the API; throws what the server says when it refuses.
+    /// Reads an API object. Throws the server's message if it refuses.
     func read(_ target: String) async throws -> JSON {
         let answer: HTTPClientResponse
         do { answer = try await http.send(request(target, headers: [("accept", "application/json")])) } catch {

@@ -6,7 +6,7 @@ enum BootstrapTokenSecret {
     static let type = "bootstrap.kubernetes.io/token"
     private static let letters = Array("abcdefghijklmnopqrstuvwxyz0123456789")
 
-    /// `abcdef.0123456789abcdef`.
+    /// A random token of the form `abcdef.0123456789abcdef`.
     static func random(using generator: inout some RandomNumberGenerator) -> String {
         func word(_ count: Int) -> String {
             String((0..<count).map { _ in letters[Int.random(in: letters.indices, using: &generator)] })
@@ -14,7 +14,7 @@ enum BootstrapTokenSecret {
         return word(6) + "." + word(16)
     }
 
-    /// Seconds in `30m`, `24h`, `7d`, `0`; nil when it is something else.
+    /// Parses a lifetime such as `30m`, `24h`, `7d` or `0` into seconds; nil if it is malformed.
     static func seconds(_ text: String) -> Int64? {
         if text == "0" { return 0 }
         guard let unit = text.last, let factor = ["s": 1, "m": 60, "h": 3600, "d": 86_400][unit] as Int64?,
@@ -23,7 +23,7 @@ enum BootstrapTokenSecret {
         return count * factor
     }
 
-    /// `joinsWorkers`: it may ask for the certificates of a node.
+    /// The Secret of a bootstrap token. With `joinsWorkers`, the token may request the certificates of a node.
     static func object(
         _ token: String, expiration: String?, description: String, limits: TokenLimits = TokenLimits(),
         joinsWorkers: Bool = true

@@ -50,7 +50,7 @@ extension EndpointArguments {
 }
 
 extension ClusterAccess.Access {
-    /// More than the time after which a silent node is not Ready any more.
+    /// A wait that exceeds the time after which a silent node stops being Ready.
     private static let silenceSecondsMax = 15
 
     func settings() async throws -> ClusterSettings {
@@ -107,7 +107,7 @@ extension ClusterAccess.Access {
         }
     }
 
-    /// The address of the ready node of this name; nil: there is none, or it is the machine with `address`.
+    /// The address of the ready node of this name; nil if there is none, or if it is the machine with `address`.
     private func otherAddress(of node: String, than address: String) async throws -> String? {
         let known: JSON
         do throws(StatusError) { known = try await client.get(.nodes, namespace: nil, name: node) } catch {
@@ -131,12 +131,12 @@ extension ClusterAccess.Access {
         return try JSON.parse(Array(answer.body.readableBytesView))
     }
 
-    /// The reason in a refusal; nil: it has none.
+    /// The message in an error response; nil if it has none.
     private static func message(_ answer: HTTPClientResponse) -> String? {
         do { return try JSON.parse(Array(answer.body.readableBytesView))["message"]?.string } catch { return nil }
     }
 
-    /// Waits until the master serves; false: it does not in time. `tell` gets each new reason.
+    /// Waits until the master is ready, and returns false on timeout. `tell` gets each new reason for the wait.
     func becomesReady(seconds: Int, _ tell: (String) -> Void = { _ in }) async throws -> Bool {
         let deadline = monotonicMilliseconds() + seconds * 1000
         var last = ""

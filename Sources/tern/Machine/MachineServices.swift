@@ -26,7 +26,7 @@ struct MachineServices: ParsableArguments {
         }
     }
 
-    /// nil: this machine has no such service.
+    /// The flags of this machine's service with that role; nil if there is no such service.
     func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
         guard Files.exists(file(role)) else { return nil }
         guard let settings = ServiceFlags(role, file: try Files.text(file(role))) else {
@@ -42,8 +42,8 @@ struct MachineServices: ParsableArguments {
 
     static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
 
-    /// Starts the service now and at each start of the machine, and does not wait until it is ready. False: the
-    /// operator must start it.
+    /// Starts the service now and at each boot, without waiting until it is ready. Returns false if the operator must
+    /// start it.
     func run(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
         try start(role, units, isAnew: true)
     }
@@ -70,7 +70,7 @@ struct MachineServices: ParsableArguments {
         return true
     }
 
-    /// `active`, `activating`, `inactive`, `failed` ...
+    /// The service's state in systemd: `active`, `activating`, `inactive`, `failed` and so on.
     func state(_ role: ServiceFlags.Role) throws -> String {
         try Subprocess.attempt(["systemctl", "is-active", Self.unit(role)]).output.filter { !$0.isWhitespace }
     }

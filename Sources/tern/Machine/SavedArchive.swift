@@ -11,7 +11,7 @@ struct SavedArchive {
     /// The archive without its compression.
     private let plain: String
 
-    /// Gives `body` the archive, and removes what was unpacked for it.
+    /// Calls `body` with the archive, unpacked if necessary, and removes the unpacked copy afterwards.
     static func open(_ file: String, _ body: (SavedArchive) throws -> Void) throws {
         guard Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
@@ -35,8 +35,8 @@ struct SavedArchive {
         try body(SavedArchive(file: file, plain: plain))
     }
 
-    /// Imports the images. `images` runs `ctr images` with these arguments where the runtime is. `name`: for an image
-    /// that has none. Returns the lines for the user.
+    /// Imports the images and returns the lines to show to the user. `images` runs `ctr images` with the given
+    /// arguments on the runtime's machine. `name` is used if the archive names no image.
     func load(name: String?, _ images: ([String]) throws -> String) throws -> [String] {
         let known = try names()
         var words = ["import"]
@@ -69,7 +69,7 @@ struct SavedArchive {
         return SavedImages.names(index: index, manifest: manifest)
     }
 
-    /// nil: the archive has no such file.
+    /// Reads a JSON file from the archive; nil if there is no such file.
     private func document(_ name: String) throws -> JSON? {
         for member in [name, "./\(name)"] {
             let found = try Subprocess.attempt(

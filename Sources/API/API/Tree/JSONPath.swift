@@ -48,7 +48,7 @@ package struct JSONPath: Sendable, Hashable {
     private static let valuesMax = 10_000
     private let steps: [Step]
 
-    /// Nil when the text is no path that is understood.
+    /// Parses a path; nil if it is invalid or unsupported.
     package init?(_ text: String) {
         guard let steps = Self.steps(text[...], isInFilter: false) else { return nil }
         self.steps = steps
@@ -80,7 +80,7 @@ package struct JSONPath: Sendable, Hashable {
         return steps
     }
 
-    /// Up to the next separator that no backslash precedes.
+    /// Reads a member name, up to the next unescaped separator.
     private static func name(_ rest: inout Substring) -> String {
         var name = ""
         while let next = rest.first, next != ".", next != "[" {

@@ -4,7 +4,7 @@ import API
 import Synchronization
 
 enum TimeZones {
-    /// The most zones that are cached; there are about 600 names.
+    /// The maximum number of cached zones; there are about 600 names.
     private static let keptMax = 1000
     private static let known = Mutex<[String: ZoneRules]>([:])
 
@@ -15,7 +15,7 @@ enum TimeZones {
         return try rules(name).offset(at: seconds)
     }
 
-    /// `-08:00`, `02:00`.
+    /// Parses a fixed offset such as `-08:00` or `02:00`.
     private static func fixed(_ text: String) throws(CELFailure) -> Int64 {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         for part in parts where Int64(part) == nil {

@@ -20,7 +20,7 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
         self.kind = kind
     }
 
-    /// Closures throw any error; in this module all are failures.
+    /// Recovers the failure from an untyped error that a closure threw.
     init(_ error: any Error) { self = error as? CELFailure ?? CELFailure("\(error)") }
 
     package var description: String { message }
@@ -41,9 +41,9 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 /// One mistake in a text.
 package struct CELIssue: Sendable, Hashable {
     package let message: String
-    /// Counts from 1.
+    /// The line, counted from 1.
     package let line: Int
-    /// Counts characters from 1; 0 where the issue has no place.
+    /// The column in characters, counted from 1; 0 if the issue has no position.
     package let column: Int
 }
 
@@ -82,7 +82,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// Each issue with its line and a mark below the place, in upstream's format.
     package var description: String { verdict ?? issues.map(text).joined(separator: "\n") }
 
-    /// The text in Kubernetes' refusals of objects.
+    /// The message that Kubernetes shows when it rejects the object with this expression.
     package var detail: String { verdict ?? "compilation failed: \(description)" }
 
     private func text(_ issue: CELIssue) -> String {
@@ -99,7 +99,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
 
 /// A mistake by its offset in the text.
 struct Problem {
-    /// In characters; -1: the issue concerns the whole text.
+    /// The position in characters; -1 if the problem concerns the whole expression.
     let offset: Int
     let message: String
 }

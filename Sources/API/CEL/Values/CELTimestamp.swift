@@ -5,7 +5,7 @@ import API
 package struct CELTimestamp: Sendable {
     package let seconds: Int64
     package let nanoseconds: Int32
-    /// East of Greenwich.
+    /// The zone's offset east of UTC.
     private let offsetMinutes: Int16
 
     static let secondsRange: ClosedRange<Int64> = -62_135_596_800...253_402_300_799
@@ -18,13 +18,13 @@ package struct CELTimestamp: Sendable {
         self.offsetMinutes = offsetMinutes
     }
 
-    /// nil outside the range.
+    /// A timestamp; nil if `seconds` is outside `secondsRange`.
     package init?(seconds: Int64, nanoseconds: Int32 = 0) {
         guard Self.secondsRange.contains(seconds) else { return nil }
         self.init(unchecked: seconds, nanoseconds)
     }
 
-    /// Parses RFC 3339; nil: the text is invalid or outside the range.
+    /// Parses RFC 3339; nil if the text is invalid or outside the range.
     package init?(_ text: String) {
         guard let parts = Timestamp.parts(text), Self.secondsRange.contains(parts.seconds) else { return nil }
         let zone = Array(text.utf8.suffix(6))
@@ -94,9 +94,9 @@ extension CELTimestamp: Hashable, Comparable {
 /// The date and the time of day at a point in time, in one time zone.
 struct CalendarFields {
     let year: Int64
-    /// Counted from 1.
+    /// The month and the day of the month, counted from 1.
     let month: Int64, day: Int64
-    /// Counted from 0; the week begins on Sunday.
+    /// The day of the year and of the week, counted from 0. The week begins on Sunday.
     let dayOfYear: Int64, dayOfWeek: Int64
     let hour: Int64, minute: Int64, second: Int64
 

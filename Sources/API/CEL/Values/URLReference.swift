@@ -5,7 +5,7 @@ package struct URLReference: Sendable, Hashable {
     private(set) var scheme = ""
     /// `host:port`, decoded.
     private(set) var host = ""
-    /// Encoded.
+    /// The path, percent-encoded.
     private(set) var path = ""
     private(set) var query = ""
     private var opaque = ""
@@ -171,7 +171,7 @@ package struct URLReference: Sendable, Hashable {
         return name.hasPrefix("[") && name.hasSuffix("]") ? String(name.dropFirst().dropLast()) : String(name)
     }
 
-    /// nil: the host has no port.
+    /// The port in `host`; nil if it has none.
     var port: String? {
         guard let colon = host.lastIndex(of: ":") else { return nil }
         let digits = host[host.index(after: colon)...]

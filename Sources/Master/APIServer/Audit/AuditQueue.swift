@@ -11,9 +11,10 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         case rest
     }
 
-    /// Bytes of waiting events. Beyond it, new events are dropped in the mode `batch`, and new requests wait otherwise.
+    /// The size limit of the queue. Beyond it, new events are dropped in the mode `batch`, and new requests wait
+    /// otherwise.
     private static var bytesMax: Int { 64 << 20 }
-    /// The most events of one delivery in the blocking modes.
+    /// The maximum number of events in one delivery in the blocking modes.
     private static var blockingBatchMax: Int { 1000 }
 
     private let delivery: AuditDelivery
@@ -27,7 +28,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     private var askedAt: Double?
     private var tokens: Double
     private var tokensAt = 0.0
-    /// Batches leave at once, whatever their size.
+    /// Whether the log is shutting down, so that batches are sent at once, whatever their size.
     private var isEnding = false
 
     /// `deliveriesMax` is the number of batches that may be in flight at once.
@@ -40,7 +41,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     package var isIdle: Bool { entries.isEmpty && deliveries == 0 }
     package var isFull: Bool { entries.count >= delivery.bufferEventsMax || bytes >= Self.bytesMax }
 
-    /// False: there is no room, and the event is lost.
+    /// Queues an event. Returns false if there is no room and the event is lost.
     package mutating func add(_ entry: Entry, bytes size: Int, now: Double) -> Bool {
         if delivery.mode == .batch && isFull { return false }
         if entries.isEmpty { waitsSince = now }

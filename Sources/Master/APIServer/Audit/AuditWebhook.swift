@@ -7,7 +7,7 @@ import NetHTTP
 
 struct AuditWebhook: Sendable {
     static let attemptsMax = 5
-    /// Batches that are sent at a time.
+    /// The maximum number of batches that are sent concurrently.
     static let requestsMax = 16
     private static let answerTime = TimeAmount.seconds(30)
     /// The answer's content is not used.
@@ -25,7 +25,7 @@ struct AuditWebhook: Sendable {
         http = HTTPClient(configuration: client, group: group)
     }
 
-    /// Sends the texts of events; returns why they were given up, or nil.
+    /// Sends serialized events, with retries. Returns the last error if it gives up, and nil on success.
     func post(_ events: [[UInt8]]) async -> String? {
         let body = Self.list(events)
         var pause = settings.backoffSeconds

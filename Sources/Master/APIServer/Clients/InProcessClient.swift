@@ -12,9 +12,10 @@ import Raft
 package struct InProcessClient: ObjectClient {
     let objects: ResourceStore
     let feed: WatchFeed
-    /// For example `system:serviceaccount:kube-system:deployment-controller` or `system:kube-scheduler`.
+    /// The user that the client acts as, such as `system:kube-scheduler`.
     package var user: UserInfo
-    /// Proposals do nothing unless this is the leader's term when they are appended; nil: no fence.
+    /// The leader's term that the client's writes depend on, if any. A write that is appended in another term has no
+    /// effect.
     package var fence: Term?
     /// The field manager name of the master's controllers.
     static let fieldManager = "kube-controller-manager"

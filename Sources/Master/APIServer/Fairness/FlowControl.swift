@@ -52,7 +52,7 @@ final class FlowControl: Sendable {
     private let isReading = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
-    /// `seats`: the sum over all levels. The default objects apply until the store is read.
+    /// `seats` is the total for all priority levels. The default objects apply until the store is read.
     init(seats: Int) {
         self.seats = seats
         replace(levels: [], schemas: [])
@@ -151,7 +151,7 @@ extension FlowControl {
         }.start()
     }
 
-    /// Changes that arrive together are read at once.
+    /// Schedules a read of the configuration, so that changes that arrive together are read once.
     private func readSoon(_ objects: ResourceStore, on eventLoop: any EventLoop) {
         guard !isReading.exchange(true, ordering: .relaxed) else { return }
         eventLoop.scheduleTask(in: Self.rereadAfter) { [self] in

@@ -84,7 +84,7 @@ extension APIServer {
         }
     }
 
-    /// How the request of a known user would have been classified.
+    /// The flow-control headers that an authenticated but rejected request would have got.
     private func flowHeaders(_ verdict: Verdict) -> [(String, String)] {
         guard let flows, verdict.caller != nil else { return [] }
         return flows.plan.route(for: verdict.attributes).headers
@@ -144,8 +144,8 @@ extension APIServer {
         decide(attributes, credentials, request, on: eventLoop, finish)
     }
 
-    /// Delivers the verdict on the event loop: at once, or after webhooks have responded or the leader has confirmed a
-    /// denial.
+    /// Delivers the access decision on the event loop: at once, or after webhooks have responded or the leader has
+    /// confirmed a denial.
     private func decide(
         _ attributes: RequestAttributes, _ credentials: Credentials, _ request: HTTPRequest,
         on eventLoop: any EventLoop,

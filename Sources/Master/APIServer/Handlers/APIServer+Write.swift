@@ -41,14 +41,14 @@ extension APIServer {
         }
     }
 
-    /// Like the above, but cancels the work when the client disconnects, because the client may have retried on another
+    /// Like `run`, but cancels the work when the client disconnects, because the client may have retried on another
     /// master.
     func runWrite(_ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void) {
         let task = run(exchange, work)
         exchange.response.onClose { task.cancel() }
     }
 
-    /// Resources that are only ever posted (reviews, bindings) have no objects.
+    /// Whether the resource is only ever posted (reviews, bindings), and so has no stored objects.
     private func isVirtual(_ resource: ResourceSchema) -> Bool { !resource.verbs.contains("get") }
 
     func writeCall(_ exchange: Exchange, _ resource: ResourceSchema) throws(StatusError) -> WriteCall {

@@ -28,10 +28,10 @@ package struct ProxyLinks: Sendable {
         /// Scheme and host as written, or "".
         var origin = ""
         var host = ""
-        /// With query and fragment.
+        /// The path, including the query and the fragment.
         var path: Substring
 
-        /// nil for links without a host and path (`mailto:`, `javascript:`).
+        /// Splits a link; nil if it has no host and path (`mailto:`, `javascript:`).
         init?(_ link: String) {
             var rest = link[...]
             if let colon = rest.firstIndex(where: { ":/?#".contains($0) }), rest[colon] == ":" {

@@ -7,9 +7,10 @@ import NetHTTP
 struct WebSocketProtocols: Sendable {
     private static let bearerPrefix = "base64url.bearer.authorization.k8s.io."
 
-    /// Without the token, in the client's order of preference.
+    /// The subprotocols in the client's order of preference, without the one that carries the token.
     private(set) var offered: [String] = []
-    /// nil: the request has none. Empty: it is unreadable, and every authenticator refuses it.
+    /// The bearer token; nil if the request has none. A malformed token becomes empty, which every authenticator
+    /// rejects.
     private(set) var token: String?
 
     init(_ request: HTTPRequest) {
@@ -44,7 +45,7 @@ struct ChannelCodec: Sendable {
 
     init(_ name: String) { isText = name.contains("base64.") }
 
-    /// nil for an invalid message.
+    /// Splits a message into its channel and data; nil if it is invalid.
     func decode(_ message: ByteBuffer) -> (channel: UInt8, bytes: ByteBuffer)? {
         var rest = message
         guard let first: UInt8 = rest.readInteger() else { return nil }

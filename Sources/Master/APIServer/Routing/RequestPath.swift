@@ -4,7 +4,7 @@
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
-    /// False for `/api`, `/apis/apps/v1`, `/version`, ...: RBAC then matches the path.
+    /// Whether the path names a resource. For others, such as `/api` or `/version`, RBAC matches the path itself.
     package var isResource: Bool
     package var verb: String
     package var path: String
@@ -64,7 +64,8 @@ package struct RequestPath: Sendable, Hashable {
         verb = isOldWatch ? "watch" : Self.verb(method, name: name, isWatch: isWatch)
     }
 
-    /// `namespaces/ns/pods/...` gives the namespace; `namespaces/ns` and its own subresources are the Namespace object.
+    /// Takes the namespace from a path such as `namespaces/ns/pods/...`. `namespaces/ns` and its own subresources
+    /// address the Namespace object itself.
     private mutating func takeNamespace(_ parts: inout [String]) {
         guard parts.first == "namespaces", parts.count > 1 else { return }
         namespace = parts[1]
@@ -85,7 +86,7 @@ package struct RequestPath: Sendable, Hashable {
         }
     }
 
-    /// The namespace to look in: a Namespace object itself lies at cluster scope.
+    /// The namespace that contains the object. It is nil for a Namespace object, which is cluster-scoped.
     package var scope: String? { isBelowNamespace ? namespace : nil }
 
     private static func percentDecoded(_ piece: Substring) -> String? {

@@ -15,7 +15,7 @@ struct ListScan {
     var filter: ObjectFilter
     /// Keys up to this one were in earlier pages.
     var after: [UInt8] = []
-    /// 0 = no limit.
+    /// The maximum number of objects; 0 for no limit.
     var limit = 0
     /// A part ends once it has so much text; 0 = no limit.
     var bytesMax = 0
@@ -42,7 +42,7 @@ struct ListScan {
     struct Result {
         var objects: [FeedObject] = []
         var storedBytes = 0
-        /// Nil when the list is complete.
+        /// The position at which the list continues; nil if it is complete.
         var next: [UInt8]?
         /// The number of objects after this page; nil with selectors.
         var remaining: Int?

@@ -10,7 +10,7 @@ package struct Removal: Sendable, Hashable {
     var uid: String?
     var resourceVersion: String?
     var isDryRun = false
-    /// Also deletes an object that cannot be decrypted, and nothing else.
+    /// Whether to delete an object that cannot be decrypted. The option applies to no other object.
     var ignoresReadError = false
 
     package init(_ options: DeleteOptions = DeleteOptions(), isDryRun: Bool = false) {
@@ -21,7 +21,7 @@ package struct Removal: Sendable, Hashable {
         self.isDryRun = isDryRun
     }
 
-    /// From a DeleteOptions tree; throws 422 for values that upstream refuses.
+    /// Reads a DeleteOptions object. Throws 422 for values that upstream rejects.
     init(_ tree: JSON) throws(StatusError) {
         gracePeriodSeconds = tree["gracePeriodSeconds"]?.int.flatMap { Int(exactly: $0) }
         if let grace = gracePeriodSeconds, grace < 0 { gracePeriodSeconds = 1 }
@@ -67,7 +67,7 @@ extension Removal {
     static let unsafeOption = "ignoreStoreReadErrorWithClusterBreakingPotential"
     static let gcFinalizers = ["orphan", "foregroundDeletion"]
 
-    /// No finalizer holds the object (a Namespace has finalizers of its own in its spec).
+    /// Whether no finalizer holds the object. A Namespace also has finalizers in its spec.
     static func isFree(_ object: JSON) -> Bool {
         object.finalizers.isEmpty && (object["spec", "finalizers"]?.elements ?? []).isEmpty
     }
@@ -92,7 +92,8 @@ extension Removal {
         }
     }
 
-    /// `grace` is the kind's decision about the requested seconds.
+    /// Decides whether to remove the object or mark it. `grace` is the grace period that its kind derived from the
+    /// request.
     package func decide(_ stored: JSON, grace: Int, defaultPropagation: String, now: Double) -> RemovalDecision {
         var object = stored
         object["metadata", "finalizers"] = Self.list(finalizers(stored, defaultPropagation))

@@ -16,7 +16,7 @@ package struct AuthorizationSettings: Sendable {
     /// Whether the order comes from a file, which may change while the master runs.
     package private(set) var isFromFile = false
 
-    /// The order that every master has unless told otherwise.
+    /// The default order of authorizers.
     package init() {}
 
     package typealias Problem = SettingsProblem
@@ -26,7 +26,7 @@ package struct AuthorizationSettings: Sendable {
         steps.compactMap { if case .webhook(let rules) = $0 { rules } else { nil } }
     }
 
-    /// Nothing but Node and RBAC: what a master does without any settings.
+    /// Whether these are the default settings: only Node and RBAC.
     package var isPlain: Bool {
         guard !isFromFile, steps.count == 2, case .node = steps[0], case .roles = steps[1] else { return false }
         return true
@@ -35,13 +35,13 @@ package struct AuthorizationSettings: Sendable {
     private static let known: [String: Step] = [
         "Node": .node, "RBAC": .roles, "AlwaysAllow": .everybody, "AlwaysDeny": .nobody
     ]
-    /// As in kube-apiserver's messages.
+    /// The authorization modes, as kube-apiserver's messages name them.
     private static let names = ["ABAC", "AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"]
 }
 
 /// The older flags.
 extension AuthorizationSettings {
-    /// `--authorization-mode`. `webhook`: the rules of the mode `Webhook`, nil without its file.
+    /// Parses `--authorization-mode`. `webhook` has the rules of the mode `Webhook`, or is nil without its file.
     package init(modes: [String], webhook: WebhookAuthorizerRules?) throws(Problem) {
         if modes.isEmpty { throw Problem("at least one authorization-mode must be passed") }
         steps = []
@@ -88,7 +88,7 @@ extension AuthorizationSettings {
         if !issues.isEmpty { throw Problem(issues) }
     }
 
-    /// `seen`: the names, and the types that may stand only once.
+    /// Reads one authorizer's entry. `seen` collects the names, and the types that may occur only once.
     private mutating func read(_ entry: JSON, at path: FieldPath, _ seen: inout Set<String>, _ issues: inout Issues) {
         let (type, name) = (entry[text: "type"], entry[text: "name"])
         if type.isEmpty { return issues.required(path["type"]) }

@@ -12,9 +12,9 @@ package struct Bootstrap: Sendable {
         package var dnsAddresses: [String]
         /// The port on which masters serve.
         package var apiPort: Int64
-        /// Where the addresses of services come from: one range, or one for each family.
+        /// The ranges of Service addresses: one, or one for each family.
         package var serviceRanges = ["10.96.0.0/16"]
-        /// PEM of the CAs of client certificates and of the front proxy; "": they are not published.
+        /// PEM of the CAs of client certificates and of the front proxy; empty if they are not published.
         package var clientAuthority = ""
         package var frontProxyAuthority = ""
 
@@ -25,7 +25,7 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    /// The most concurrent writes.
+    /// The maximum number of concurrent writes.
     static let writesMax = 32
     let client: any ObjectClient
     let configuration: Configuration
@@ -35,7 +35,7 @@ package struct Bootstrap: Sendable {
         self.configuration = configuration
     }
 
-    /// Everything that does not depend on which masters live.
+    /// Creates the default objects that do not depend on which masters are alive.
     package func run() async throws(StatusError) {
         try await namespaces()
         try await roles()
@@ -45,7 +45,7 @@ package struct Bootstrap: Sendable {
         if configuration.dnsAddresses.count > 1 { try await widenDNS() }
     }
 
-    /// `default`, `kube-system`, `kube-public`, `kube-node-lease`.
+    /// Creates the namespaces `default`, `kube-system`, `kube-public` and `kube-node-lease`.
     package func namespaces() async throws(StatusError) {
         try await createMissing(
             .namespaces,

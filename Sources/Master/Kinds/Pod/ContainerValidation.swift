@@ -4,7 +4,7 @@ import API
 import Objects
 
 package struct ContainerValidation {
-    /// Volume name → its definition, of the volumes that are well-formed.
+    /// The pod's valid volumes by name.
     var volumes: [String: JSON]
     /// The names of the pod's resource claims.
     var claims: Set<String>
@@ -155,7 +155,7 @@ extension ContainerValidation {
         }
     }
 
-    /// No two containers that run side by side share a port of the host.
+    /// Checks that no two concurrent containers use the same host port.
     private func uniqueHostPorts(_ containers: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         for (i, container) in containers.enumerated() {

@@ -12,7 +12,7 @@ struct ServiceAllocation {
     let old: JSON?
     let view: KVView
     let reader: any ObjectReader
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     let now: Double
     var guards: [Compare] = []
     var effects: [Op] = []
@@ -101,7 +101,7 @@ struct ServiceAllocation {
         return Status.invalid(GroupVersionKind("", "v1", "Service"), service.name, causes)
     }
 
-    /// Where the search begins.
+    /// A hash of the Service's name, which decides where the search for a free address or port begins.
     private func seed(_ salt: Int) -> UInt64 {
         let hash = FNV.hash("\(service.namespace)/\(service.name)/\(salt)".utf8)
         return hash ^ (hash >> 29)
@@ -217,7 +217,7 @@ extension ServiceAllocation {
         service["spec", "ports"] = .array(ports)
     }
 
-    /// Node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
+    /// Reserves the node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
     private mutating func givenPorts(_ held: Set<Key>) throws(StatusError) {
         for (i, port) in (service["spec", "ports"]?.elements ?? []).enumerated() {
             guard let given = port["nodePort"]?.int, given > 0 else { continue }

@@ -18,8 +18,8 @@ package enum Selectors {
         }
     }
 
-    /// One requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. `isOpen`: an
-    /// operator that this master does not know is no error.
+    /// Checks one requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. With
+    /// `isOpen`, an unknown operator is accepted.
     package static func checkRequirement(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool, isOpen: Bool = false, _ issues: inout Issues
     ) {
@@ -31,7 +31,7 @@ package enum Selectors {
         issues.invalid(path["key"], .string(key), Names.qualifiedName(key))
     }
 
-    /// As many values as the operator takes; false for an unknown operator.
+    /// Checks that the number of values suits the operator. Returns false for an unknown operator.
     @discardableResult
     package static func checkCount(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool = false, _ issues: inout Issues

@@ -11,7 +11,7 @@ import NetPKI
 final class ComponentDuty: Duty {
     static let duty = DutyName.components
     static let period: Duration = .seconds(5)
-    /// Workers that are asked at the same time.
+    /// The maximum number of workers that are queried concurrently.
     private static let questionsMax = 32
     private static let proxyPort = 10256
     private let http: HTTPClient
@@ -22,7 +22,7 @@ final class ComponentDuty: Duty {
     private let logger: Logger
     private let task = DutyTask()
 
-    /// `tls`: with the rights of a master. `version`: this program's.
+    /// `tls` has the client certificate of a master, and `version` is this program's.
     init(
         tls: ClientTLS, port: Int, version: String, replica: Replica, caches: Caches, group: any EventLoopGroup,
         logger: Logger
@@ -131,7 +131,7 @@ final class ComponentDuty: Duty {
         do { return try JSON.parse(text)["startedAt"]?.string } catch { return nil }
     }
 
-    /// nil: it does not answer.
+    /// The body of the response to a GET; nil if the host does not answer.
     private func ask(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
         let endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure)
         do {

@@ -38,7 +38,7 @@ package struct InitialMember: Hashable, Sendable {
         return Set(members.map(\.name)).count == members.count && !members.isEmpty ? members : nil
     }
 
-    /// The same on every master: a hash of the name and the cluster's token.
+    /// The member's ID: a hash of its name and the cluster's token, so that every master computes the same.
     package func id(token: String) -> PeerID { PeerID(max(1, fnv64("\(token)/\(name)"))) }
 }
 
@@ -50,12 +50,12 @@ package struct MasterConfiguration: Sendable {
     package var identityDirectory: String
     /// The address by which others reach this master.
     package var advertiseAddress: String
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
     package var listenHost = "0.0.0.0"
     package var apiPort = 6443
     package var peerPort = 2380
-    /// The port of the store's etcd v3 interface, mutual TLS with the store's CA; 0: none.
+    /// The port of the store's etcd v3 interface, which requires mutual TLS with the store's CA; 0 disables it.
     package var etcdPort = 2379
     /// The monitoring ports of kube-controller-manager and kube-scheduler; 0 disables a port.
     package var controllerManagerPort = 0
@@ -79,9 +79,9 @@ package struct MasterConfiguration: Sendable {
     /// Passed to joining workers: whether they enforce NetworkPolicies and run the service proxy.
     package var hasPolicies = true
     package var hasProxy = true
-    /// For workers that join: containers get the runtime's seccomp profile unless they name one.
+    /// Whether containers get the runtime's seccomp profile unless they name one. Passed to workers that join.
     package var hasSeccompDefault = false
-    /// For workers that join: processes that one pod may have; -1: any number.
+    /// The limit on the processes of one pod; -1 for no limit. Passed to workers that join.
     package var podProcessesMax: Int64 = -1
     package var nodeMonitorPeriodMilliseconds: Int64 = 1000
     package var nodeMonitorGraceMilliseconds: Int64 = 8000
@@ -94,17 +94,17 @@ package struct MasterConfiguration: Sendable {
     package var access = AccessSettings()
     /// Tokens of service accounts.
     package var serviceAccounts = ServiceAccountSettings()
-    /// Stops this process gracefully and starts its program again; nil: the operator does it.
+    /// Stops this process gracefully and starts its program again. If nil, the operator does it.
     package var restart: (@Sendable () -> Void)?
     /// Encryption at rest.
     package var encryption = EncryptionSettings()
-    /// For all ports of this master.
+    /// The TLS versions and cipher suites of all ports of this master.
     package var tlsRules = TLSRules()
-    /// Where spans of requests are sent; nil: requests are not traced.
+    /// The settings for tracing requests; nil disables it.
     package var tracing: TracerSettings?
     /// The last lines of this process's log.
     package var log = LogBook()
-    /// The static provider's addresses for load balancers; nil: no cloud provider.
+    /// The static provider's addresses for load balancers; nil if there is no cloud provider.
     package var cloudAddresses: [String]?
 
     package init(

@@ -10,7 +10,7 @@ import Operations
 import Raft
 
 struct Dashboard: MasterPages {
-    /// Where a master tells others which writes of a pod it carried out.
+    /// The path at which a master reports its writes of a pod to other masters.
     static let writesPath = "/tern/writes"
 
     let replica: Replica
@@ -34,7 +34,7 @@ struct Dashboard: MasterPages {
 
     // MARK: Masters
 
-    /// Each member with its own report; null for one that does not answer.
+    /// The masters, each with the status that it reports itself, or null if it does not answer.
     private func masters() async -> JSON {
         let status = replica.status
         var reports = await peers.ask("/tern/status")

@@ -7,13 +7,14 @@ import Protobuf
 struct WrappedKey: Hashable, Sendable {
     /// How the data key encrypts.
     enum Use: Int, Sendable {
-        /// It is the AES-GCM key itself.
+        /// The data key is the AES-GCM key itself.
         case key = 0
         /// HKDF makes an AES-GCM key for each value from it.
         case seed = 1
     }
-    /// Of the plugin's key.
+    /// The ID of the plugin's key that encrypted the data key.
     var keyID = ""
+    /// The encrypted data key (`encryptedDEKSource`).
     var source: [UInt8] = []
     var annotations: [String: [UInt8]] = [:]
     var use = Use.seed
@@ -44,7 +45,7 @@ struct WrappedKey: Hashable, Sendable {
     }
 }
 
-/// A stored value: the wrapped data key, and what it encrypts.
+/// A stored value: the wrapped data key and the data that it encrypts.
 struct EncryptedObject: Sendable {
     var data: [UInt8] = []
     var key = WrappedKey()
@@ -76,7 +77,7 @@ struct EncryptedObject: Sendable {
         }
     }
 
-    /// The annotations in the order of their names.
+    /// The protobuf encoding of the whole object. Annotations are sorted by name.
     var bytes: [UInt8] {
         var writer = ProtobufWriter(capacity: data.count + key.source.count + key.keyID.utf8.count + 32)
         writer.byteArray(1, data)

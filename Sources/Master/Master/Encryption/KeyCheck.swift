@@ -10,10 +10,11 @@ final class KeyCheck: Sendable {
     private static let periodMilliseconds = 1000
     private let found = Mutex<String?>(nil)
 
-    /// Why this master serves nothing; nil: it has the keys.
+    /// The reason why this master serves nothing; nil if it has the keys.
     var problem: String? { found.withLock { $0 } }
 
-    /// `acceptsUnreadable`: a warning is enough.
+    /// Starts checking that this master has the keys of the stored values. With `acceptsUnreadable`, a missing key only
+    /// causes a warning.
     func start(
         _ replica: Replica, _ encryption: ValueEncryption?, acceptsUnreadable: Bool, _ logger: Logger
     ) throws(MasterError) {

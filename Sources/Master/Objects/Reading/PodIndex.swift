@@ -17,7 +17,7 @@ package final class PodIndex: Sendable {
 
     private struct Entry {
         var node: String
-        /// Of the text of the spec.
+        /// The hash of the serialized spec.
         var specHash: Int
         var references: PodReferences
     }
@@ -37,9 +37,9 @@ package final class PodIndex: Sendable {
     }
 
     private struct State {
-        /// Nil: not built yet.
+        /// The index; nil until it is built.
         var entries: Entries?
-        /// Counts the times that the index was begun again.
+        /// The number of times that the index was started again.
         var age = 0
         var store: (any ReplicatedStore)?
     }
@@ -50,7 +50,8 @@ package final class PodIndex: Sendable {
     }
 
     private let state = Mutex(State())
-    /// It has its own lock: the replica's thread must not wait while a request reads pods.
+    /// The changed keys. They have their own lock, because the replica's thread must not wait while a request reads
+    /// pods.
     private let changed = Mutex(Changed())
 
     package init() {}
@@ -130,7 +131,8 @@ package final class PodIndex: Sendable {
         return String(decoding: rest.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
     }
 
-    /// Nil for a pod without a node. A mirror pod gives its kubelet nothing: kubelets make such pods themselves.
+    /// The index entry of a pod; nil if it has no node. A mirror pod grants its kubelet no access, because kubelets
+    /// create such pods themselves.
     private static func entry(_ kv: KeyValue, known: Entry?) -> Entry? {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let text = stored.member("spec") else {
             return nil

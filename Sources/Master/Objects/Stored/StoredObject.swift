@@ -19,13 +19,13 @@ package struct StoredObject: Sendable {
     private static let headerBytes = 9
     static let metadataStart = 12  // after `{"metadata":`
 
-    /// As they are stored.
+    /// The bytes as they are stored.
     package let bytes: [UInt8]
-    /// Where the JSON begins, or its compressed form.
+    /// The offset of the JSON, or of its compressed form.
     let start: Int
     /// The size of the JSON.
     package let textBytes: Int
-    /// Of the custom resource; "" when none was recorded.
+    /// The API version in which a custom resource was stored; empty if none was recorded.
     package let version: String
     /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
@@ -67,7 +67,7 @@ package struct StoredObject: Sendable {
         Int(value[at]) | Int(value[at + 1]) << 8 | Int(value[at + 2]) << 16 | Int(value[at + 3]) << 24
     }
 
-    /// Bytes that `write` adds at most beside the stored ones.
+    /// The maximum number of bytes that `write` adds to the stored ones.
     package static let spliceBytesMax = 48
 
     /// Writes the object's members after an opening brace that the caller wrote (with its kind, or alone):
@@ -110,14 +110,14 @@ package struct StoredObject: Sendable {
         return tree.map { StoredForm.shown($0, as: kind) }
     }
 
-    /// The same as a version of its resource shows it now.
+    /// The object as the given version of its resource serves it now.
     package func tree(_ resource: ResourceSchema) -> JSON? {
         guard let tree = tree(resource.kind) else { return nil }
         guard let custom = resource.custom, !resource.isServedAsStored(self) else { return tree }
         return custom.converted(tree)
     }
 
-    /// `{"kind":...,"apiVersion":...,"metadata":...}`.
+    /// Writes the whole object: `{"kind":...,"apiVersion":...,"metadata":...}`.
     package func writeObject(_ kind: GroupVersionKind, into buffer: inout ByteBuffer, revision: Revision? = nil) {
         buffer.writeKind(kind.kind, kind.apiVersion)
         buffer.writeStaticString(",")
@@ -131,7 +131,7 @@ extension StoredObject {
         "deletionGracePeriodSeconds",
         "labels", "annotations", "ownerReferences", "finalizers", "managedFields"
     ]
-    /// Members of metadata as answers show them.
+    /// The order of the metadata's members in responses.
     package static let answerOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
 
     /// The value to store for an object; selfLink and resourceVersion are not kept. `version`: that of a custom
@@ -207,7 +207,7 @@ extension Int64 {
 extension ByteBuffer {
     mutating func writeDecimal(_ value: Int64) { value.withDecimalDigits { writeBytes($0) } }
 
-    /// `{"kind":"K","apiVersion":"V"` without a closing brace.
+    /// Writes `{"kind":"K","apiVersion":"V"`, without a closing brace.
     package mutating func writeKind(_ kind: String, _ apiVersion: String) {
         writeStaticString("{\"kind\":\"")
         writeString(kind)

@@ -5,7 +5,7 @@ import API
 
 struct AllocationResult {
     let tree: JSON
-    /// The same as the scheduler counts it.
+    /// The allocation in the form in which the scheduler counts it.
     let devices: DeviceAllocation
 
     init(
@@ -84,7 +84,8 @@ struct AllocationResult {
         return fromClasses + fromClaim
     }
 
-    /// The node itself when a device belongs to it, else what the pools of all devices ask for; nil: every node.
+    /// The node selector of an allocation: the node itself if a device belongs to it, or else the requirements of all
+    /// devices' pools. Nil selects every node.
     private static func nodes(_ choices: [DeviceChoice], _ node: String) -> JSON? {
         var labels: [JSON] = []
         var fields: [JSON] = []

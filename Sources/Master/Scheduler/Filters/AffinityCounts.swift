@@ -5,17 +5,17 @@ import API
 
 /// The number of pods in each topology domain that attract or repel one pod. A domain is one value of a node label.
 package struct AffinityCounts: Sendable {
-    /// By the value of one label.
+    /// Numbers of pods by the value of one topology label.
     private typealias Counts = [String: Int]
     private let terms: [PodTerm]
     private let antiTerms: [PodTerm]
-    /// For each affinity term: pods that match all of them.
+    /// For each affinity term, the counts of the pods that match all affinity terms.
     private var wanted: [Counts]
-    /// Pods that match all affinity terms and are in a domain.
+    /// The number of pods that match all affinity terms and are in a domain.
     private var attracting = 0
-    /// For each anti-affinity term: pods that match it.
+    /// For each anti-affinity term, the counts of the pods that match it.
     private var unwanted: [Counts]
-    /// By label: pods whose own anti-affinity matches this pod.
+    /// The counts of the pods whose own anti-affinity matches this pod, by topology label.
     private var forbidden: [String: Counts] = [:]
     /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
     private let matchesItself: Bool
@@ -52,10 +52,10 @@ package struct AffinityCounts: Sendable {
         }
     }
 
-    /// No term concerns this pod.
+    /// Whether no term concerns this pod.
     var isTrivial: Bool { terms.isEmpty && antiTerms.isEmpty && forbidden.isEmpty }
 
-    /// Another pod came to a node or left it.
+    /// Updates the counts when `other` is added to a node or removed from it.
     mutating func change(
         _ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode,
         _ namespaceLabels: [String: [String: String]], by sign: Int
@@ -113,7 +113,8 @@ package struct AffinityCounts: Sendable {
 }
 
 extension Snapshot {
-    /// Where the pods of a group stand, by the value of a label of the nodes.
+    /// Calls `body` for each node with pods of the group, with the node's value of the label `key` and the number of
+    /// pods.
     func eachDomain(of key: String, _ group: PodGroup, _ body: (_ value: String, _ pods: Int) -> Void) {
         for (slot, count) in group.places {
             if let value = slots[slot].view.labels[key] { body(value, count) }

@@ -7,7 +7,7 @@ import API
 package struct PodClaim: Sendable, Hashable {
     /// `namespace/name`.
     package var key: String
-    /// Made for the pod and living with it.
+    /// Whether the claim was created for the pod and is deleted with it.
     package var isOwn: Bool
 
     var name: String { String(key.split(separator: "/").last ?? "") }
@@ -41,17 +41,18 @@ struct VolumeNeeds: Sendable {
     /// Claims whose volume is chosen with the node.
     private(set) var open: [String] = []
     private var bound: [SchedulingVolume] = []
-    /// For each open claim the volumes that suit it, and its class.
+    /// For each unbound claim, its class and the volumes that suit it.
     private var choices: [Choice] = []
     private struct Choice: Sendable {
         var claim: SchedulingClaim
         var volumes: [SchedulingVolume]
         var storageClass: SchedulingStorageClass
-        /// Nodes for which the driver has room; nil: it does not say.
+        /// The nodes for which the driver has capacity; nil if it does not report any.
         var room: NodesWithRoom?
     }
     private var isInUse = false
-    /// Volumes that a driver attaches, and what is needed to count those that a node has; nil when there is no limit.
+    /// The pod's volumes that a driver attaches, and the book for counting those that a node has; nil if there is no
+    /// limit.
     private var shares: (own: Set<AttachedShare>, book: VolumeBook)?
 
     init(_ pod: SchedulingPod, _ book: VolumeBook) {
@@ -125,7 +126,8 @@ struct NodesWithRoom: Sendable {
     private var byLabel: [String: Set<String>] = [:]
     private var others: [MatchSelector] = []
 
-    /// nil: the driver does not say.
+    /// Finds the nodes with enough storage capacity for a claim; nil if it requests none, or the driver reports no
+    /// capacity.
     init?(_ claim: SchedulingClaim, _ storageClass: SchedulingStorageClass, _ book: VolumeBook) {
         guard !claim.storage.isZero, book.drivers[storageClass.provisioner] == true else { return nil }
         for room in book.rooms.values where room.className == claim.className {

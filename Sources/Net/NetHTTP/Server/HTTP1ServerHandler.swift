@@ -12,7 +12,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// A request whose body is still arriving.
     struct Incoming {
         var head: HTTPRequestHead
-        /// Nil for a request without a body.
+        /// The request's body; nil if it has none.
         var body: IncomingBody?
         var request: HTTPRequest?
         var isRefused = false
@@ -33,7 +33,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let http10: Bool
         let isHead: Bool
         var framing: Framing?
-        /// The client was told that this is the connection's last answer.
+        /// Whether the response announced that the connection closes after it.
         var isLast = false
     }
 
@@ -41,10 +41,10 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     enum Phase { case idle, head, body, serving, lingering, takenOver, closed }
 
-    /// How long a refused client has to read the refusal.
+    /// How long a rejected client has to read the error response.
     static let lingerTime = TimeAmount.seconds(2)
-    /// How long a stopping server still takes a request on a connection that is kept alive: one that is on its way
-    /// would be lost.
+    /// How long a stopping server still accepts a request on a kept-alive connection, so that one in transit is not
+    /// lost.
     static let farewellTime = TimeAmount.milliseconds(500)
 
     let connection: ServerConnection
@@ -54,7 +54,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     var active: Active?
     var context: ChannelHandlerContext?
     private var timer: PhaseTimer?
-    /// Runs while the client is slow to read its answer.
+    /// The timer that runs while the client is slow to read its response.
     private var stallTimer: PhaseTimer?
     /// The number of writes that the socket took, and that number when the timer was set.
     var writesDone = 0
@@ -245,7 +245,7 @@ extension HTTP1ServerHandler {
         body.consider(request, context.eventLoop)
     }
 
-    /// Answers a client that waits for `100 Continue`: with that, or with the refusal.
+    /// Answers a client that waits for `100 Continue`, either with that or with the error response.
     private func answerExpectation(_ body: IncomingBody) {
         guard incoming?.body === body else { return }
         if let refusal = body.refusal {
@@ -312,7 +312,7 @@ extension HTTP1ServerHandler {
         return request
     }
 
-    /// A refusal waits for its turn behind earlier answers; afterwards the connection ends.
+    /// Queues an error response behind the earlier responses. The connection closes after it.
     private func refuseInTurn(_ fault: RequestFault) {
         ready.append(.refusal(configuration.answer(to: fault)))
         serveNext()

@@ -20,8 +20,8 @@ package struct HTTPAnswer: Sendable {
     package var status: Int
     package var headers: [(String, String)]
     package var body: ByteBuffer
-    /// The request was refused and certainly not carried out. On a connection that the server has asked to end, the
-    /// client is made to repeat it on another one: by REFUSED_STREAM, or by `retry-after` in HTTP/1.1.
+    /// Whether the request was refused and certainly not executed. If the server is closing the connection, it then
+    /// asks the client to retry on a new connection: with REFUSED_STREAM in HTTP/2, with `retry-after` in HTTP/1.1.
     package var isUnexecuted = false
 
     package init(status: Int, headers: [(String, String)], body: ByteBuffer) {
@@ -34,9 +34,9 @@ package struct HTTPAnswer: Sendable {
 /// Settings of an `HTTPServer`.
 package struct HTTPServerConfiguration: Sendable {
     package var host: String
-    /// 0 takes a free one; `start` returns it.
+    /// The port to listen on. With 0 the kernel chooses a free port, which `start` returns.
     package var port: Int
-    /// nil serves plain HTTP/1.1.
+    /// The TLS settings; nil serves plain HTTP/1.1.
     package var tls: ServerTLS?
     package var requestBytesMax = 3 << 20
     package var headerBytesMax = 1 << 20
@@ -47,22 +47,25 @@ package struct HTTPServerConfiguration: Sendable {
     package var headerTimeout: TimeAmount = .seconds(30)
     /// A request body that is not complete after this is answered with 408 and closed.
     package var bodyTimeout: TimeAmount = .seconds(60)
-    /// Bytes of all request bodies that are held until they are answered; beyond it a request gets 429. Clients share
-    /// it fairly.
+    /// The limit on the total size of request bodies in memory; a request that would exceed it gets 429. Each client
+    /// gets a fair share.
     package var bodyBytesMax = 64 << 20
-    /// The same for clients that the service has not admitted yet.
+    /// A separate limit for the bodies that arrive before `HTTPService.admit` has identified their client.
     package var unknownBodyBytesMax = 4 << 20
     /// A client that reads nothing of its answer for this long is disconnected.
     package var writeTimeout: TimeAmount = .seconds(60)
-    /// Concurrent HTTP/2 streams of one connection.
+    /// The limit on the concurrent HTTP/2 streams of one connection.
     package var streamsMax = 1000
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     package var connectionsMax = 10_000
-    /// HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds: Go clients send many.
+    /// The limit on the HTTP/2 control frames (PING, SETTINGS, ...) of one connection in 30 seconds. Go clients send
+    /// many.
     package var controlFramesMax = 100_000
-    /// Bytes not yet taken by the socket above which `HTTPResponseWriter.isWritable` is false.
+    /// The number of unsent bytes above which `HTTPResponseWriter.isWritable` is false.
     package var writeHighWatermarkBytes = 64 << 10
-    /// Bytes of a refused body that are read and dropped, so that the client gets to read the refusal.
+    /// The limit on the bytes of a rejected body that are read and dropped, so that the client gets to read the error
+    /// response.
     package var discardBytesMax = 64 << 20
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }

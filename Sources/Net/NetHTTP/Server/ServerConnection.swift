@@ -6,7 +6,7 @@ import NIOHTTP1
 import NetPKI
 import Synchronization
 
-/// Whether a server has been told to stop, for connections that are being made at that moment.
+/// Whether a server is stopping, for connections that are being set up at that moment.
 final class StopFlag: Sendable {
     private let value = Atomic(false)
     var isSet: Bool { value.load(ordering: .acquiring) }
@@ -59,7 +59,7 @@ final class ServerConnection {
         onExpiry()
     }
 
-    /// nil when the target cannot be decoded.
+    /// Builds a request from its head; nil if the target cannot be decoded.
     func makeRequest(method: String, target: String, headers: HTTPHeaders, version: Int) -> HTTPRequest? {
         var request = HTTPRequest(method: method, target: target, path: target)
         if method != "CONNECT" {

@@ -55,7 +55,7 @@ package struct ProbeExecutor: Sendable {
 
     package func shutdown() async { await http.shutdown() }
 
-    /// `timeoutSeconds`: 0 for a hook, which has no time limit.
+    /// Runs a probe or a hook. `timeoutSeconds` is 0 for a hook, which has no time limit.
     package func run(
         _ action: ProbeAction, container: JSON, id: String, ip: String, timeoutSeconds: Int64
     ) async
@@ -163,7 +163,7 @@ package struct ProbeExecutor: Sendable {
         return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
     }
 
-    /// Where a `Location` leads: a whole URL, a path, or a name beside the present path.
+    /// Resolves a `Location` header, which is a whole URL, an absolute path or a relative path.
     static func redirect(
         _ location: String, from endpoint: HTTPEndpoint, _ path: String
     ) -> (endpoint: HTTPEndpoint, path: String)? {
@@ -194,7 +194,7 @@ package struct ProbeExecutor: Sendable {
         return "Get \"\(url)\": \(why)"
     }
 
-    /// grpc.health.v1.Health/Check.
+    /// Probes a container with `grpc.health.v1.Health/Check`.
     private func health(_ host: String, _ port: Int, _ service: String, _ seconds: Int64) async -> ProbeResult {
         let channel = GRPCChannel(target: .tcp(host: host, port: port, tls: nil), group: group)
         var request = ProtobufWriter()

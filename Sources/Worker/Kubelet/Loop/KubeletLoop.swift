@@ -11,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far more than pods, probes and polls can have in flight together.
+    /// The mailbox's capacity: far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
@@ -71,7 +71,7 @@ package final class KubeletLoop: Sendable {
     package func look() { post.yield(.look) }
     /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
-    /// Sets the node's conditions of pressure, for which new pods are refused.
+    /// Sets the node's pressure conditions, under which new pods are rejected.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
 
     /// Sets whether the machine is shutting down. While it is, new pods are rejected.
@@ -112,15 +112,15 @@ package final class KubeletLoop: Sendable {
         var isLooking = false
         var lookAgain = false
         var lookedAt: Nanoseconds = 0
-        /// As last told; nil before the first time.
+        /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
-        /// Labels or addresses may be others than told.
+        /// Whether pods' labels or addresses may have changed since they were last reported.
         var mayNetworksDiffer = true
         var burstableMilliCPU: Int64?
     }
 
-    /// Runs until the task is cancelled; what runs on the node keeps running.
+    /// Runs until the task is cancelled. The pods keep running after that.
     package func run() async {
         var state = State(
             pods: NodePods(
@@ -342,7 +342,7 @@ package final class KubeletLoop: Sendable {
 }
 
 extension KubeletLoop.Message {
-    /// Probes and timers, which are frequent, change no pod's labels and no address.
+    /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
     fileprivate var mayChangeNetworks: Bool {
         switch self {
         case .news, .seen: true
@@ -358,7 +358,7 @@ extension AsyncStream.Continuation where Element: Sendable {
         while case .dropped = yield(element) { await pause() }
     }
 
-    /// Also in a cancelled task.
+    /// Sleeps for 10 ms, even in a cancelled task.
     fileprivate func pause() async {
         _ = await Task.detached { try await Task.sleep(for: .milliseconds(10)) }.result
     }

@@ -23,7 +23,7 @@ package enum KubeletRoute: Sendable, Equatable {
     case portForward(namespace: String, pod: String)
     case connect(target: String)
 
-    /// nil: there is nothing under this path.
+    /// The route of a request; nil for an unknown path.
     package init?(_ request: HTTPRequest) {
         if request.method == "CONNECT" {
             self = .connect(target: request.target)
@@ -58,7 +58,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// `/exec/{namespace}/{pod}/{container}`, where a uid may be before the container.
+    /// Parses a path such as `/exec/{namespace}/{pod}/{container}`, where a uid may precede the container.
     private static func container(_ parts: [String]) -> KubeletRoute? {
         if parts.first == "portForward", parts.count == 3 || parts.count == 4 {
             return .portForward(namespace: parts[1], pod: parts[2])
@@ -89,7 +89,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The verbs of which the caller must have each. A WebSocket begins with GET, so a call that reaches into a
+    /// The verbs that the caller must all be authorized for. A WebSocket begins with GET, so a call that reaches into a
     /// container needs `create` as well.
     package func verbs(_ method: String) -> [String] {
         let verb = Self.verb(method)

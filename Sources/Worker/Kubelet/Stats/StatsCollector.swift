@@ -11,9 +11,9 @@ import System
 
 package final class StatsCollector: Sendable {
     private static let freshFor: Nanoseconds = .second
-    /// Rates need figures that are at least this far apart.
+    /// The minimum time between the two samples of a rate.
     private static let rateOver: Nanoseconds = .seconds(5)
-    /// Walking through volumes costs the disk.
+    /// How long the usage of volumes is cached, because measuring it loads the disk.
     private static let volumesFreshFor: Nanoseconds = .seconds(60)
 
     private struct Sample {
@@ -22,7 +22,7 @@ package final class StatsCollector: Sendable {
     }
     private struct State {
         var last: (stats: NodeStats, at: Nanoseconds)?
-        /// By group path: the figure that rates are counted from, and the last rate.
+        /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
         var rates: [String: Int64] = [:]
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
@@ -132,7 +132,7 @@ package final class StatsCollector: Sendable {
         }
     }
 
-    /// Billionths of a core between two samples; the last rate while they are too near.
+    /// The CPU rate between two samples in billionths of a core, or the last rate if they are too close together.
     private func rate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
         state.withLock { state in
             guard let old = state.samples[path], nanoseconds >= old.cpuNanoseconds else {
@@ -205,7 +205,7 @@ package final class StatsCollector: Sendable {
         } catch { return nil }
     }
 
-    /// Disks by the names that dashboards look for.
+    /// Replaces the disks' device numbers with the `/dev` names that dashboards expect.
     private func named(_ usage: GroupUsage) -> GroupUsage {
         var result = usage
         for i in result.disks.indices {
@@ -250,7 +250,7 @@ package final class StatsCollector: Sendable {
 }
 
 extension FileSystemUsage {
-    /// Zero everywhere when nothing is there.
+    /// The usage of the file system at `path`; all zero if it cannot be read.
     init(at path: String) {
         self.init()
         guard let found = FileSystemRoom.read(path) else { return }
@@ -261,7 +261,7 @@ extension FileSystemUsage {
 }
 
 extension GroupUsage {
-    /// As far as the runtime says, for containers whose group stands elsewhere.
+    /// The usage that the runtime reports, for containers whose cgroup is not in the expected place.
     init(_ stats: ContainerStats?) {
         self.init()
         cpuNanoseconds = stats?.cpuNanoseconds ?? 0

@@ -25,7 +25,7 @@ package struct Eviction: Sendable {
         package var victims: [Victim] = []
         /// The resource that the node lacks, if any.
         package var shortage: String?
-        /// Unused images must go before any pod.
+        /// Whether unused images must be removed before any pod is evicted.
         package var wantsFewerImages = false
     }
 
@@ -42,7 +42,8 @@ package struct Eviction: Sendable {
 
     package init(_ thresholds: EvictionThresholds) { self.thresholds = thresholds }
 
-    /// `mayFreeImages`: images could still make room on the disks, which comes before any pod.
+    /// Decides on pressure conditions and evictions. `mayFreeImages` says that removing images could still free disk
+    /// space, which is tried before evicting any pod.
     package mutating func decide(_ stats: NodeStats, mayFreeImages: Bool, now: Nanoseconds) -> Decision {
         var decision = Decision()
         let shortages = shortages(stats)
@@ -102,7 +103,8 @@ package struct Eviction: Sendable {
 
     // MARK: the order
 
-    /// First the pods that use more than they asked for, then those of low priority, then those most above it.
+    /// The pods in eviction order: first those that use more than they requested, then by low priority, then by the
+    /// largest excess.
     private static func ranked(_ pods: [PodUsage], _ signal: EvictionThresholds.Signal) -> [PodUsage] {
         func excess(_ pod: PodUsage) -> Int64 {
             switch signal {

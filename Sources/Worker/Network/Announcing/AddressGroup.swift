@@ -12,7 +12,7 @@ package struct AddressGroup: Sendable {
     /// A lower-ranked worker that keeps announcing an address for this long cannot hear this one, so it is left the
     /// address.
     package static let deafMilliseconds: Int64 = 1000
-    /// How often a new address is announced, since a frame may be lost.
+    /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
     /// Beyond these limits beacons are ignored.
     static let (peersMax, addressesMax) = (2048, 4096)
@@ -55,7 +55,7 @@ package struct AddressGroup: Sendable {
     /// The families of which the others know addresses that this worker can serve.
     private var told: Set<IPFamily> = []
 
-    /// Listens first: a worker that knows no others would take every address.
+    /// The group starts by only listening, because a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
         listensUntil = now + Self.silenceMilliseconds
@@ -84,14 +84,15 @@ package struct AddressGroup: Sendable {
         peers[source] = peer.entries.isEmpty ? nil : peer
     }
 
-    /// Another worker has or had the address, so other machines may have cached its MAC.
+    /// Repeats the announcements of an address that another worker has or had, since other machines may have cached
+    /// that worker's MAC.
     private mutating func announceAgain(_ address: IPAddress) {
         guard held[address] != nil else { return }
         held[address] = Self.announcementsMax
         mustSend = true
     }
 
-    /// When `advance` has something to do next; nil: only after a change.
+    /// The time at which `advance` next has work; nil if it has none until something changes.
     package var due: Int64? {
         let expiry = peers.values.map { $0.heard + Self.silenceMilliseconds }.min()
         return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()

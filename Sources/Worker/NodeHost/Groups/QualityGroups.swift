@@ -13,7 +13,7 @@ package final class QualityGroups: Sendable {
     }
     private let cgroups: Cgroups
     private let milliCPU: Int64
-    /// Of all pods together: what the operator reserves is left to the machine's other programs.
+    /// The memory limit of all pods together. It leaves the reserved memory to the machine's other programs.
     private let memoryBytesMax: Int64
     private let processesMax: Int64
     /// The state in place; it is written under the lock, so that the last one stays.
@@ -33,7 +33,8 @@ package final class QualityGroups: Sendable {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }
 
-    /// Returns what the kernel refused; throws when systemd does not make the groups.
+    /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
+    /// cgroups.
     package func share(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)

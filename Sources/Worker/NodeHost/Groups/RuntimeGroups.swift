@@ -8,7 +8,7 @@ import System
 package final class RuntimeGroups: Sendable {
     private let runtime: any ContainerRuntime
     private let root: String
-    /// nil: the kubelet makes no groups, and the runtime is not asked.
+    /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups and so does not ask the runtime.
     private let finding: Mutex<DriverFinding?>
 
     package init(root: String = "/", _ finding: DriverFinding?, runtime: any ContainerRuntime) {
@@ -16,7 +16,7 @@ package final class RuntimeGroups: Sendable {
         self.finding = Mutex(finding)
     }
 
-    /// nil while the driver is unknown.
+    /// The paths of the pods' cgroups; nil while the cgroup driver is unknown.
     package var known: PodGroups? {
         finding.withLock { finding in
             guard let finding else { return PodGroups(root: root, driver: .cgroupfs) }

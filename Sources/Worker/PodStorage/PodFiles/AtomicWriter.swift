@@ -9,7 +9,7 @@ import System
 package struct ProjectedFile: Sendable, Equatable {
     package var bytes: [UInt8]
     package var mode: UInt32
-    /// nil leaves the file to root.
+    /// The file's owner; nil for root.
     package var user: UInt32?
     package init(bytes: [UInt8], mode: UInt32, user: UInt32? = nil) {
         self.bytes = bytes
@@ -19,7 +19,7 @@ package struct ProjectedFile: Sendable, Equatable {
 }
 
 package enum AtomicWriter {
-    /// Brings `directory` to show exactly `files`; writes nothing when it does already. Returns whether it changed.
+    /// Makes `directory` contain exactly `files`, and writes nothing if it already does. Returns whether it changed.
     @discardableResult
     package static func write(
         _ files: [String: ProjectedFile], to directory: String, group: gid_t?, stamp: Nanoseconds

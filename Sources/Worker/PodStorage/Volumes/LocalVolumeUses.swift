@@ -6,7 +6,8 @@ import System
 
 struct LocalVolumeUses: Sendable {
     private let podsDirectory: String
-    /// In the directory of a pod that is about to give the volume's files to its group.
+    /// The name of a marker in the directory of a pod that is about to change the group ownership of the volume's
+    /// files.
     private static let unfinished = "unfinished"
 
     init(rootDirectory: String) { podsDirectory = rootDirectory + "/pods" }
@@ -23,8 +24,8 @@ struct LocalVolumeUses: Sendable {
 
     func begin(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(mark(volume, uid)) }
 
-    /// Notes that the pod uses the volume. Returns whether it has to give the files to its group: it is the first one,
-    /// or a previous kubelet process ended before it had done so.
+    /// Records that the pod uses the volume. Returns whether it must set the files' group: if it is the first user, or
+    /// if a previous kubelet process ended before that was done.
     func beginOwning(_ volume: String, by uid: String) throws(FileError) -> Bool {
         let (mark, users) = (mark(volume, uid), try users(of: volume))
         guard users.isEmpty || Files.isDirectory("\(mark)/\(Self.unfinished)") else {

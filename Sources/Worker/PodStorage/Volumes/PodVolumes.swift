@@ -13,7 +13,7 @@ package struct PodVolumes: Sendable {
     private let client: any ObjectClient
     private let files: VolumeFiles
     private let programs: ProgramRunner
-    /// nil: no volumes of CSI drivers.
+    /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
     private let times: KubeletTimes?
 
@@ -109,7 +109,7 @@ package struct PodVolumes: Sendable {
         (volume.object?.keys ?? []).filter { $0 != "name" }.joined(separator: ", ")
     }
 
-    /// Brings projected volumes up to date; what cannot be read now stays as it is. Returns what failed.
+    /// Updates the projected volumes and returns the errors. A volume whose sources cannot be read now stays unchanged.
     package func refresh(_ pod: JSON, _ facts: PodFacts) async -> [VolumeError] {
         var problems: [VolumeError] = []
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
@@ -161,7 +161,7 @@ package struct PodVolumes: Sendable {
         return path
     }
 
-    /// The size of a volume in memory: no more than the pod may use. nil: no limit is known.
+    /// The size of a volume in memory: no more than the pod may use; nil if no limit is known.
     private static func memoryBytes(_ empty: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
         let own = Amount.units(empty["sizeLimit"]) ?? 0
         return [own, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()

@@ -7,11 +7,11 @@ import Proxy
 
 /// The directions of pod traffic that a firewall can block.
 package enum PodWay: Hashable, Sendable, CaseIterable {
-    /// To the node itself, which answers for DNS and the API.
+    /// Traffic to the node itself, which serves DNS and the API.
     case toNode
-    /// Beyond the node.
+    /// Traffic from pods to destinations beyond the node.
     case fromPods
-    /// From other machines, to a port that the node leads to a pod.
+    /// Traffic from other machines to a port that the node forwards to a pod.
     case toPods
 }
 
@@ -33,7 +33,7 @@ struct FirewallProbe {
     /// The last address of the pods' range, which no pod has, and two for documentation (RFC 5737, RFC 3849).
     private let (pod, world, local): (IPAddress, IPAddress, IPAddress)
 
-    /// `services`: what pods ask the node for.
+    /// `services` are those that the node itself offers to pods.
     init(_ range: CIDR, services: [LocalService]) {
         family = range.family
         self.services = services.filter { $0.address.family == range.family }
@@ -44,7 +44,8 @@ struct FirewallProbe {
         local = IPAddress(family, number: documentation.number + 2) ?? documentation
     }
 
-    /// The ways that are closed. Throws when the kernel does not tell: that is no open way.
+    /// The kinds of traffic that the firewall drops. Throws if the kernel gives no trace, which must not count as
+    /// passing.
     func run(_ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in
@@ -127,7 +128,7 @@ struct FirewallProbe {
         ]
     }
 
-    /// Finds the drop in a packet's steps; nil: every firewall let it pass.
+    /// Finds the drop in a packet's steps; nil if every firewall let it pass.
     static func drop(
         _ way: PodWay, _ steps: [TraceStep], _ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
     ) throws(WorkerError) -> FirewallDrop? {

@@ -8,12 +8,12 @@ package struct FirewallRemedy: Hashable, Sendable {
     /// The program that has written a chain, or can change it.
     package enum Keeper: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
 
-    /// Marks the rules as ours in what the firewall lists.
+    /// Marks Tern's rules in the firewall's listing.
     private static let mark = "tern-pods"
 
     /// All chains of the machine, in any program's tables.
     package var chains: [ChainPlace]
-    /// What `iptables-legacy -S` prints; empty when there is no such table.
+    /// The output of `iptables-legacy -S`; empty if there is no such table.
     package var legacyRules: String
     var legacyProgram: String
     /// Whether the machine has the program `nft`.
@@ -67,8 +67,8 @@ package struct FirewallRemedy: Hashable, Sendable {
         }
     }
 
-    /// Whether a command of ufw would replace a rule of the machine's owner: ufw has one rule for the same packets.
-    /// `added`: what `ufw show added` prints.
+    /// Whether a ufw command would replace a rule of the machine's owner, since ufw keeps one rule for the same
+    /// packets. `added` is the output of `ufw show added`.
     package static func replaces(_ command: [String], added: String) -> Bool {
         func packets(_ words: [String]) -> [String] {
             Array(words.prefix { $0 != "comment" }).filter { !["allow", "deny", "reject", "limit"].contains($0) }

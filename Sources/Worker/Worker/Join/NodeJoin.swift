@@ -11,12 +11,12 @@ import NetHTTP
 import NetPKI
 
 package struct NodeJoin: Sendable {
-    /// Where a master hands out the CA's certificate, which is no secret.
+    /// The path at which a master serves the CA's certificate, which is public.
     static let authorityPath = "/tern/ca"
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
     private static let hashPrefix = "sha256:"
-    /// Between two requests of a service whose certificate is denied.
+    /// The pause before a service whose certificate was denied requests another.
     private static let deniedPause: Duration = .seconds(60)
 
     package var node: String
@@ -27,7 +27,7 @@ package struct NodeJoin: Sendable {
     /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
     package var authorityHash: String
     package var files: NodeFiles
-    /// Goes on waiting when no controller approves a request.
+    /// Whether to keep waiting if no controller approves a request.
     package var waitsForAdministrator = false
 
     package init(
@@ -48,8 +48,8 @@ package struct NodeJoin: Sendable {
             && parts.joined().utf8.allSatisfy { ($0 >= 0x30 && $0 <= 0x39) || ($0 >= 0x61 && $0 <= 0x7a) }
     }
 
-    /// The masters as operators write them: `10.0.0.1:6443`, `10.0.0.1`, `https://10.0.0.1:6443/`, with commas between
-    /// them. nil: malformed.
+    /// Parses a comma-separated list of masters such as `10.0.0.1:6443`, `10.0.0.1` or `https://10.0.0.1:6443/`; nil if
+    /// it is malformed.
     package static func servers(_ text: String) -> [Backend]? {
         let found = text.split(separator: ",").map { part -> Backend? in
             var place = String(part)
@@ -79,7 +79,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// The error for an operator whose clock keeps certificates from being valid; nil: another cause.
+    /// The error to show if this machine's clock makes the masters' certificates invalid; nil if `error` has another
+    /// cause.
     package func clockTrouble(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {
@@ -161,7 +162,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// If the service exited here, it would restart and post another request, forever.
+    /// Handles a request that was not signed in time. A service only warns: if it exited, it would restart and post
+    /// another request, for ever.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")

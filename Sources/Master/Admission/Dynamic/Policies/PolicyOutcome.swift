@@ -3,7 +3,7 @@ import API
 import Kinds
 
 extension PolicyBinding {
-    /// The parameters with which the policy is evaluated for this request; empty: the binding does not apply to it.
+    /// The parameters with which the policy is evaluated for this request; empty if the binding does not apply to it.
     func effective(
         _ head: PolicyHead, _ subject: AdmissionSubject, _ context: AdmissionContext
     ) throws(EvaluationError) -> [JSON?] {
@@ -16,7 +16,7 @@ extension PolicyBinding {
     }
 }
 
-/// The refusals of validating policies for one request.
+/// The denials by validating policies for one request.
 struct PolicyDenials {
     private var first: (message: String, reason: String)?
 

@@ -10,7 +10,7 @@ package struct PolicyTypeCheck: Sendable {
 
     package init(_ schema: SchemaTable) { self.schema = schema }
 
-    /// `status.typeChecking.expressionWarnings`.
+    /// The value of the policy's `status.typeChecking.expressionWarnings`.
     package func warnings(_ policy: JSON) -> [JSON] {
         let spec = policy["spec"] ?? [:]
         let environments = kinds(spec).compactMap { kind in environment(spec, kind).map { (kind, $0) } }
@@ -93,7 +93,8 @@ extension SchemaTable {
         return .object(kind.kind, all)
     }
 
-    /// `inside`: the definitions that contain this one. A definition that contains itself is dynamic there.
+    /// The CEL schema of a definition. `inside` holds the enclosing definitions; where one contains itself, its type is
+    /// dynamic.
     private func expressionSchema(_ type: TypeSchema, inside: Set<String>) -> CELSchema {
         if inside.contains(type.name) { return .dynamic }
         let around = inside.union([type.name])

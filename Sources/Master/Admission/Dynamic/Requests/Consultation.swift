@@ -10,12 +10,12 @@ import Synchronization
 
 /// The address of a webhook and the settings of its calls.
 package struct WebhookTarget: Sendable, Hashable {
-    /// Differs for each revision of the configuration.
+    /// A value that differs for each revision of the webhook's configuration.
     package var identity: String
     package var name: String
     package var place: WebhookPlace
     package var timeoutSeconds: Int
-    /// The first version of AdmissionReview that both sides know: `v1` or `v1beta1`; nil: none.
+    /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
 
     package init(_ tree: JSON, identity: String) {
@@ -48,8 +48,8 @@ package enum WebhookAnswer: Sendable, Hashable {
 }
 
 package final class Consultation: Sendable {
-    /// How often one write may stop for answers. Each mutating webhook takes one round, all validating ones together
-    /// take one.
+    /// The maximum number of times that one write may pause for webhooks. Each mutating webhook takes one round, all
+    /// validating ones together take one.
     static let roundsMax = 1000
 
     private struct State {
@@ -66,7 +66,7 @@ package final class Consultation: Sendable {
 
     package init() { times = RequestScope.times ?? WriteTimes() }
 
-    /// Seconds since 1970, the same in each round.
+    /// The time of the write in seconds since 1970. It is read once, and stays the same in each round.
     package func now(_ clock: () -> Double) -> Double {
         state.withLock { state in
             let now = state.now ?? clock()
@@ -84,7 +84,8 @@ package final class Consultation: Sendable {
         }
     }
 
-    /// nil: the question was recorded, and the plan must stop with `pause`.
+    /// The webhook's stored response. If there is none yet, records the call and returns nil; the plan must then throw
+    /// `pause`.
     package func answer(to question: WebhookQuestion) -> WebhookAnswer? {
         state.withLock { state in
             if let known = state.answers[question] { return known }

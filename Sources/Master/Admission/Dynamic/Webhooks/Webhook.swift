@@ -9,7 +9,7 @@ struct Webhook: Sendable {
     let criteria: MatchCriteria
     private let conditions: MatchConditions
     let ignoresFailures: Bool
-    /// Runs again if other webhooks or policies change the object after it.
+    /// Whether the webhook runs again if later webhooks or policies change the object.
     let isReinvoked: Bool
     private let allowsDryRun: Bool
 
@@ -34,7 +34,7 @@ struct Webhook: Sendable {
             tree["matchConditions"], AdmissionVariables.environment(hasParams: false), ignoresFailures: ignoresFailures)
     }
 
-    /// nil: the webhook is not called.
+    /// The kind under which the webhook matches the request; nil if it is not to be called.
     func match(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> MatchedKind? {
         guard let match = criteria.match(subject.shape, name: subject.name, context.schema),
             try criteria.selects(subject, context.reader)
@@ -47,7 +47,7 @@ struct Webhook: Sendable {
         }
     }
 
-    /// The webhook's answer to this request; nil: it is missing and was recorded as a question.
+    /// The webhook's response to this request. If there is none yet, records the call and returns nil.
     func ask(
         _ subject: AdmissionSubject, _ match: MatchedKind, _ context: AdmissionContext, isMutating: Bool
     ) throws(StatusError) -> Result<WebhookVerdict, WebhookFailure>? {

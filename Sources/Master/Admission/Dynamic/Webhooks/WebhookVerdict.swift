@@ -2,7 +2,7 @@
 // kube-apiserver's message.
 import API
 
-/// The reason why a webhook gave no verdict: it was not reached, or its answer is unusable.
+/// The reason why a webhook call failed: the webhook was not reached, or its response is unusable.
 package struct WebhookFailure: Error, Sendable, Hashable {
     package let message: String
     init(_ message: String) { self.message = message }
@@ -10,11 +10,11 @@ package struct WebhookFailure: Error, Sendable, Hashable {
 
 package struct WebhookVerdict: Sendable, Hashable {
     package var isAllowed = false
-    /// Operations of a JSON Patch; nil: no change.
+    /// The operations of a JSON Patch; nil if the webhook changes nothing.
     package var patch: JSON?
     package var warnings: [String] = []
     package var annotations: [String: String] = [:]
-    /// The Status that explains a refusal.
+    /// The Status that explains a denial.
     package var status: JSON?
 
     package static func read(
