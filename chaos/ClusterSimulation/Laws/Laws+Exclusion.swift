@@ -56,7 +56,7 @@ extension Laws {
             orphanedAt[object.uid] = write.revision.rawValue
         }
         // A second deletion may name another policy.
-        if write.writer.role == .user, !object.finalizers.contains("orphan") { orphanedAt[object.uid] = nil }
+        if write.writer.role == .user, write.new?.finalizers.contains("orphan") != true { orphanedAt[object.uid] = nil }
         guard let old = write.old, write.writer.role != .user else { return }
         if old.finalizers.contains(App.finalizer), write.new?.finalizers.contains(App.finalizer) != true {
             broken(.ownership, about: old.name, "\(old.name) loses the finalizer of a user")

@@ -57,9 +57,10 @@ struct SimulationCommand: ParsableCommand {
             guard let law = verdict.law else { return true }
             say("seed \(trial.seed) breaks the law '\(law.rawValue)': \(verdict.text)")
             broken.append((trial, law))
-            return keepGoing
+            // A planted mistake may break other laws before its own.
+            return keepGoing || (mistake != nil && mistake?.law != law)
         }
-        guard let (trial, law) = broken.first else {
+        guard let (trial, law) = broken.last else {
             return say("every law held in \(count) runs, \(simulated / 60_000) simulated minutes")
         }
         if !keepGoing && !brief && story == nil { try explain(try search.shortened(trial, breaking: law), search) }
