@@ -25,10 +25,7 @@ spec:
     resources: {requests: {cpu: 100m, memory: 32Mi}, limits: {cpu: 500m, memory: 64Mi}}
 POD
 kubectl wait pod/limited --for=condition=Ready --timeout=60s
-step "limits of a container as the kernel has them"
-kubectl exec limited -- cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max | tee limits
-[ "$(head -n 1 limits)" = 67108864 ]
-grep -q '^50000 100000$' limits
+sh /opt/test/cgroups.sh tern.local/tools:1
 step "a Service by its name and by each of its addresses"
 kubectl create service clusterip web --tcp=80:8080 --dry-run=client -o json >service.json
 kubectl patch -f service.json --local --type=merge -p '{"spec": {"ipFamilyPolicy": "RequireDualStack"}}' -o json \

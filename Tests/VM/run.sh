@@ -55,7 +55,7 @@ fi
 rm -rf $vm/test; mkdir -p $vm/test
 cp "$program" $vm/test/tern
 cp "$kubectl/kubectl" $vm/test/kubectl
-cp Tests/VM/check.sh $vm/test/
+cp Tests/VM/check.sh Tests/VM/cgroups.sh $vm/test/
 mkfs.ext4 -q -F -d $vm/test $vm/test.img 1G
 
 # KVM within a virtual machine may stop as soon as the kernel begins: it is used only where a kernel says a word within seconds.
