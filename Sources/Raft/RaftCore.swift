@@ -18,11 +18,11 @@ package struct RaftCore: Sendable {
 
     var role = Role.follower(FollowerState())
     var log: Log
-    /// In force from each index on, ascending; never empty.
+    /// The configurations, each with the index from which it applies, in ascending order. Never empty.
     var configurations: [(index: LogIndex, value: Configuration)]
     var generator: SeededGenerator
     var ticks: UInt64 = 0
-    /// The shell's monotonic clock, as last told.
+    /// The shell's monotonic clock, as last reported.
     var clock: Int64?
     /// The clock units for which this peer's promise still holds: neither to campaign nor to vote. After a restart it
     /// assumes that it gave one just before.
@@ -34,17 +34,17 @@ package struct RaftCore: Sendable {
     var patience = 0
     /// The number of campaigns since there was last a leader.
     var fruitless = 0
-    /// Campaign when it reaches zero: the leader is believed dead.
+    /// A countdown that runs while the leader is believed dead. At zero this peer campaigns.
     var hintDelay: Int?
     var hintAttempts = 0
     var voteMark: LogIndex?
-    /// As in `Restored`; false again once it has caught up. The shell stores it until the entries that ended it are
-    /// saved.
+    /// Starts as `Restored.isNewborn`, and becomes false once this peer has caught up. The shell keeps it on disk until
+    /// the entries that ended it are saved.
     package internal(set) var isNewborn: Bool
 
-    /// To be sent at once.
+    /// Messages that can be sent at once.
     var outbox: [Message] = []
-    /// To be sent when everything up to now is durable.
+    /// Messages that must wait until everything up to now is durable.
     var held: [Message] = []
     var saves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)
@@ -121,7 +121,7 @@ extension RaftCore {
     package var lastIndex: LogIndex { log.last.index }
     /// The size of the log in memory, as the sum of `Entry.cost`.
     package var logBytes: Int { log.bytes }
-    /// Everything up to here is gone from the log.
+    /// The index up to which the log has been dropped.
     package var compactIndex: LogIndex { log.base.index }
     package var durableIndex: LogIndex { log.durable }
 
@@ -138,10 +138,10 @@ extension RaftCore {
         }
     }
 
-    /// May not vote or campaign: its log is known to be damaged, or older than what it acknowledged, or it may have
-    /// lost everything.
+    /// Whether this peer may not vote or campaign, because its log is damaged, lacks entries that it acknowledged, or
+    /// may have been lost entirely.
     package var isAmnesiac: Bool { voteMark != nil || isNewborn }
-    /// Something decided is not durable yet.
+    /// Whether any decided change is not durable yet.
     package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installing != nil || !saves.isEmpty }
 
     package var leadership: Leadership {

@@ -13,7 +13,7 @@ package final class TenantDirectory: Sendable {
     }
 
     private static let linksMax = 40
-    /// Parts that one path may have, with those of its links.
+    /// The limit on the components of one path, including those of its links.
     private static let partsMax = 10_000
 
     let file: OpenFile
@@ -73,7 +73,7 @@ package final class TenantDirectory: Sendable {
 
     // MARK: part by part
 
-    /// `mode`: of the directory that is made if the part is missing; nil: it must be there.
+    /// One component of a path. If it is missing, a directory with `mode` is created; without a mode it must exist.
     private struct Part {
         var name: String
         var mode: mode_t?

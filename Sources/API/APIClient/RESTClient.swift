@@ -36,7 +36,7 @@ package final class RESTClient: ObjectClient {
     private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
     private let metrics = Mutex<RESTClientMetrics?>(nil)
 
-    /// Refuses with `HTTPClientError.invalidRequest` when a server is no URL.
+    /// Throws `HTTPClientError.invalidRequest` if a server is not a URL.
     package init(
         _ configuration: RESTClientConfiguration, group: any EventLoopGroup, logger: Logger
     )
@@ -246,7 +246,7 @@ extension RESTClient {
 }
 
 extension DeleteOptions {
-    /// As a request body.
+    /// The options as the body of a delete request.
     package var tree: JSON {
         var tree: JSON = ["kind": "DeleteOptions", "apiVersion": "v1"]
         if let gracePeriodSeconds { tree["gracePeriodSeconds"] = .int(Int64(gracePeriodSeconds)) }

@@ -32,7 +32,7 @@ package struct CELComposition: Sendable {
         declare()
     }
 
-    /// Another environment, in which expressions may read the same variables.
+    /// Returns `other` with these variables declared, so that its expressions may read them too.
     package func variables(in other: CELEnvironment) -> CELEnvironment {
         other.declaring("variables", .object("kubernetes.variables", properties))
     }
@@ -60,7 +60,7 @@ package final class CELVariables: Sendable {
         self.bindings = bindings
     }
 
-    /// nil: the variable does not exist. The cost of a variable counts for the evaluation that reads it first.
+    /// The value of a variable; nil if it does not exist. Its cost is charged to the evaluation that reads it first.
     func value(_ name: String, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         if let found = known.withLock({ $0[name] }) { return try found.get() }
         guard let program = programs[name] else { return nil }

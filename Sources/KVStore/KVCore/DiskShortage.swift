@@ -4,7 +4,7 @@
 // The reports are not in the Raft log; each expires after three seconds.
 import Raft
 
-/// Which members have little free space, as far as known here.
+/// Tracks which members are low on disk space, as far as this member knows.
 struct DiskShortage: Sendable {
     static let tellMilliseconds: Int64 = 1000
     static let freshMilliseconds = 3 * tellMilliseconds
@@ -30,10 +30,10 @@ struct DiskShortage: Sendable {
         peer == own ? isLow : others[peer].map { now < $0 } ?? false
     }
 
-    /// Nearly always false; checked with every proposal.
+    /// Whether any member is low on space. It is cheap, because every proposal checks it.
     var isAnyLow: Bool { isLow || !others.isEmpty }
 
-    /// Leadership changed.
+    /// Forgets the reports after a change of leadership.
     mutating func forget(at now: Int64) {
         others = [:]
         nextHandOver = now + Self.hearMilliseconds
@@ -42,7 +42,7 @@ struct DiskShortage: Sendable {
 }
 
 extension ReplicaCore {
-    /// From the shell: whether little room is left on this member's disk.
+    /// Called by the shell to report whether this member's disk is low on space.
     package mutating func diskRoomChanged(isLow: Bool) {
         shortage.isLow = isLow
         shortage.nextHandOver = max(shortage.nextHandOver, now + DiskShortage.hearMilliseconds)

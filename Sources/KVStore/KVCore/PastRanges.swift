@@ -2,12 +2,12 @@
 // The member that received the request then fills in the results from its own history.
 
 extension RangeRequest {
-    /// It reads at a past revision.
+    /// Whether the request reads at a past revision.
     package var isOfPast: Bool { revision.map { $0 > .zero } ?? false }
 }
 
 extension Txn {
-    /// Cheap: most transactions have none.
+    /// Whether the transaction may read a past revision. This is a cheap first check; most transactions do not.
     package var hasRanges: Bool {
         func isRead(_ op: Op) -> Bool {
             switch op {

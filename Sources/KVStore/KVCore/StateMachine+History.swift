@@ -20,7 +20,7 @@ extension StateMachine {
     }
 }
 
-/// A view together with what is needed to look back from it; immutable, for readers on any thread.
+/// A view with the recent events that are needed to read past revisions. Immutable, for readers on any thread.
 package struct StoreSnapshot: Sendable {
     package var view: KVView
     var window: EventWindow
@@ -44,7 +44,7 @@ package struct StoreSnapshot: Sendable {
         return past
     }
 
-    /// nil: the window does not reach so far back.
+    /// A view of a past revision; nil if the event window does not reach back that far.
     func past(_ target: Revision) -> KVView? {
         guard let undone = window.after(target) else { return nil }
         var tree = view.tree

@@ -21,7 +21,7 @@ struct VersionAgreement: Sendable {
 
     mutating func hear(_ version: UInt8, from peer: PeerID, at now: Int64) { heard[peer] = (version, now) }
 
-    /// Leadership changed: all members report again.
+    /// Forgets the reports after a change of leadership, so that all members report again.
     mutating func forget() {
         heard = [:]
         toldAt = .min
@@ -46,7 +46,7 @@ struct VersionAgreement: Sendable {
 
 extension ReplicaCore {
     static var versionMilliseconds: Int64 { 1000 }
-    /// How long a member's report holds.
+    /// How long a member's version report stays valid.
     static var versionFreshMilliseconds: Int64 { 3 * versionMilliseconds }
 
     /// False if this binary is too old for the entry and must stop.

@@ -62,7 +62,8 @@ final class Database: @unchecked Sendable {
         sqlite3_close_v2(handle)
     }
 
-    /// Right after opening: whether the file is read-only. Once SQLite has read the header: also whether that says so.
+    /// Whether the database is read-only. Right after opening this reflects only the file; once SQLite has read the
+    /// header, also that.
     var isReadOnly: Bool { sqlite3_db_readonly(handle, "main") == 1 }
 
     func execute(_ sql: String) throws(DiskError) {
@@ -185,7 +186,7 @@ final class Statement {
         return self
     }
 
-    /// True while there is a row.
+    /// Advances to the next row; returns false if there is none.
     func step() throws(DiskError) -> Bool {
         let code = sqlite3_step(handle)
         try database.check(code)

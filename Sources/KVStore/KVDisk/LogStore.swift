@@ -14,7 +14,7 @@ package final class LogStore: @unchecked Sendable {
     }
     private let medium: any LogMedium
     private var segments: [any LogMediumSegment] = []
-    /// Where the next record goes in the last segment.
+    /// The offset in the last segment at which the next record is written.
     private var end = 0
     package private(set) var hardState = HardState()
     /// The hard state according to the log's records; the mark may have added a vote.
@@ -171,8 +171,8 @@ package final class LogStore: @unchecked Sendable {
         try segment.write([0, 0, 0, 0], at: end)
     }
 
-    /// The index up to which the log keeps its entries; nil when the saves remove none. One answer for the whole batch,
-    /// since any front part of it may be all that reaches the disk.
+    /// The index up to which the log keeps its entries; nil if the saves remove none. It covers the whole batch,
+    /// because a crash may leave any prefix of the batch on disk.
     private func kept(by saves: [Save]) -> LogIndex? {
         var kept: LogIndex?
         for save in saves {
@@ -220,7 +220,7 @@ package final class LogStore: @unchecked Sendable {
         }
     }
 
-    /// To be called when nothing waits to be saved: the next segment is made before it is needed.
+    /// Creates the next segment before it is needed. Call it when nothing is waiting to be saved.
     package func prepare() throws(DiskError) {
         guard let segment = segments.last, end > segment.capacity / 2, !medium.hasSpare else { return }
         try medium.prepareSpare()
@@ -238,7 +238,7 @@ extension LogStore {
         /// Whether the log ends before its mark, that is, has lost entries.
         var isOwing = false
 
-        /// Nothing was ever saved in it.
+        /// Whether nothing was ever saved in the log.
         var isNew: Bool { base == .zero && entries.isEmpty && hardState == HardState() && !isOwing }
 
         func term(at index: LogIndex) -> Term? {
@@ -354,7 +354,7 @@ struct LogReplay {
     /// A newer version wrote some of the records: to ignore them would lose data.
     private(set) var isForeign = false
 
-    /// False when the segment does not follow what was read before.
+    /// Replays a segment. Returns false if it does not continue the segments that were read before.
     mutating func add(_ segment: UInt64, _ bytes: [UInt8]) -> Bool {
         var reader = LogRecordReader(bytes, after: 0)
         defer { isForeign = reader.isForeign }

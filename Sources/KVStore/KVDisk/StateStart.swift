@@ -7,7 +7,7 @@ import Raft
 struct StateStart {
     private(set) var machine = StateMachine()
     private(set) var configuration = Configuration.empty
-    /// Why another state is needed.
+    /// The damage that makes it necessary to fetch another state, if any.
     private(set) var damage: String?
     /// The state is rebuilt from the log's beginning, and replaces the contents of the database.
     private(set) var isRemade = false
@@ -51,8 +51,8 @@ struct StateStart {
         try settle(copy?.configuration, initial, text)
     }
 
-    /// Rebuilds the state if the log has all entries. Otherwise a single member is refused, since no other one has the
-    /// state. `told`: the members, from the database or its copy.
+    /// Rebuilds the state if the log has all entries. Otherwise a single member refuses to start, because no other
+    /// member has the state. `told` is the membership from the database or its copy.
     private mutating func settle(
         _ told: Configuration?, _ initial: Configuration, _ text: String
     ) throws(DiskError) {

@@ -11,7 +11,7 @@ import NetPKI
 import Raft
 import Synchronization
 
-/// An address to listen on. `tls` nil: plain text; its protocols should be `h2` and `http/1.1`.
+/// An address to listen on, in plain text if `tls` is nil. With TLS, the ALPN protocols should be `h2` and `http/1.1`.
 package struct EtcdListener: Sendable {
     package var host: String
     package var port: Int
@@ -28,7 +28,7 @@ package struct EtcdListener: Sendable {
 package final class EtcdServer: Sendable {
     private let clients: [GRPCServer]
     private let monitors: [HTTPServer]
-    /// Connections on client ports that speak HTTP/1.1.
+    /// Serves the connections on client ports that speak HTTP/1.1.
     private let plain: HTTPServer
     private let replica: Replica
     private let advertised: [String]
@@ -102,7 +102,7 @@ package final class EtcdServer: Sendable {
         }
     }
 
-    /// Binds and serves; answers the bound ports for clients.
+    /// Binds and starts serving. Returns the bound client ports.
     @discardableResult
     package func start() async throws -> [Int] {
         var ports: [Int] = []

@@ -13,11 +13,11 @@ import Synchronization
 
 /// The settings of the API.
 package struct EtcdConfiguration: Sendable {
-    /// The version in Status, by which clients choose features.
+    /// The version that the Status call reports. Clients choose features by it.
     package var version = EtcdConfiguration.reportedVersion
     package static let reportedVersion = "3.6.0"
     package var clusterID: UInt64
-    /// Keys that outside clients may read and not write; nil: none.
+    /// The prefix of the keys that outside clients may read but not write, if any.
     package var readOnlyPrefix: Key?
     /// The client URLs of a member that has not entered them itself; empty when unknown.
     package var clientURLs: @Sendable (ReplicaMember) -> [String] = { _ in [] }
@@ -25,26 +25,27 @@ package struct EtcdConfiguration: Sendable {
     package var advertisedURLs: [String] = []
     /// The scheme of the peers' URLs.
     package var peerScheme = "https"
-    /// Measures the duration of calls, too.
+    /// Whether the metrics also measure the duration of calls.
     package var measuresCalls = false
     /// A snapshot whose client takes nothing for this time is given up.
     package var snapshotStall = TimeAmount.seconds(30)
-    /// The directory for parts of a snapshot that a slow client has not taken yet; nil: the data directory.
+    /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
-    /// The most comparisons, or operations of one branch, of a transaction; a nested one has the rest.
+    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction gets the
+    /// remainder.
     package var operationsMax = EtcdConfiguration.operationsMax
     package static let operationsMax = 128
     /// Larger requests that write are refused.
     package var requestBytesMax = EtcdConfiguration.requestBytesMax
     package static let requestBytesMax = 3 << 19
-    /// The most calls of one connection at a time.
+    /// The maximum number of concurrent calls on one connection.
     package var streamsMax = EtcdConfiguration.streamsMax
     package static let streamsMax = 10_000
     /// Larger messages are refused by the connection.
     var messageBytesMax: Int { requestBytesMax + (512 << 10) }
-    /// Serves clients that do not speak gRPC; nil: they get probes and metrics only.
+    /// Serves clients that do not speak gRPC. If nil, they get probes and metrics only.
     package var gateway: (any EtcdGateway)?
-    /// The same request in another form: base64 takes a third more than bytes.
+    /// The size limit of a plain HTTP request. It is larger than `messageBytesMax`, because base64 adds a third.
     var plainBytesMax: Int { messageBytesMax * 3 / 2 }
 
     package init(clusterID: UInt64) { self.clusterID = clusterID }
@@ -62,7 +63,7 @@ package final class EtcdService: GRPCService {
     private let isWitness: Bool
     private let hasSentOn = Atomic<Bool>(false)
 
-    /// `metrics`: counts the calls.
+    /// The calls are counted in `metrics`.
     package init(
         _ replica: Replica, _ configuration: EtcdConfiguration, metrics: MetricsRegistry = MetricsRegistry()
     ) {
@@ -95,7 +96,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// For monitoring; all other calls need keys or a log entry.
+    /// Whether a witness serves this call. It serves only monitoring calls; all others need keys or a log entry.
     private func isAnsweredByWitness(_ path: String) -> Bool {
         path == "/etcdserverpb.Maintenance/Status" || path.hasPrefix("/grpc.health.v1.Health/")
     }
@@ -158,7 +159,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// There are no users: calls that only read get an empty answer, calls that change something are refused.
+    /// Serves etcd's Auth service. There are no users, so reads get an empty answer and changes are refused.
     private func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "AuthStatus", "AuthDisable", "UserList", "RoleList": unary(call, nothing)
@@ -187,7 +188,7 @@ package final class EtcdService: GRPCService {
         }
     }
 
-    /// For rare calls that wait: runs one task.
+    /// Answers a call from a task of its own. For rare calls that have to wait.
     func task(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
         Task {
             do throws(GRPCStatus) { call.reply(try await body()) } catch { call.finish(error) }

@@ -6,8 +6,8 @@ import NIOCore
 import Raft
 
 extension Replica {
-    /// How another running member's witness differs, in words. nil: no member contradicts, there is a leader, or this
-    /// member was ever part of a cluster: then the flags of the other one are wrong.
+    /// Describes how another running member's witness setting differs from this one's. Returns nil if none differs, if
+    /// there is a leader, or if this member was ever part of a cluster: then the other member's flags are wrong.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         guard status.leader == nil, status.appliedIndex == .zero, !configuration.joins else { return nil }
         var changed = configuration
@@ -17,8 +17,9 @@ extension Replica {
 }
 
 extension ReplicaConfiguration {
-    /// The same before the start of a member that has no data yet. Members that do not answer do not contradict, nor do
-    /// members of the same cluster, which may have replaced its witness since.
+    /// Asks the other members, before a member without data starts, whether they contradict its witness setting.
+    /// Members that do not answer do not count, nor do members of the same cluster, which may have replaced its witness
+    /// since.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         let others = initialPeers.filter { $0.id != id }
         return await withTaskGroup(of: String?.self) { tasks in

@@ -12,13 +12,13 @@ package final class DurationHistogram: Sendable {
         package var count: UInt64 = 0
     }
 
-    /// Seconds, ascending.
+    /// The bucket bounds in seconds, ascending.
     package let bounds: [Double]
     private let state: Mutex<Counts>
 
-    /// From 0.1 ms to 3 s, for networks.
+    /// Bucket bounds for network round trips, from 0.1 ms to 3 s.
     package static let roundTripBounds = doubling(from: 0.0001, count: 16)
-    /// From 1 ms to 8 s, for disks.
+    /// Bucket bounds for disk syncs, from 1 ms to 8 s.
     package static let syncBounds = doubling(from: 0.001, count: 14)
 
     package init(bounds: [Double]) {
@@ -46,18 +46,18 @@ package final class DurationHistogram: Sendable {
 package final class PeerTally: Sendable {
     package let sentBytes = Atomic<UInt64>(0)
     package let receivedBytes = Atomic<UInt64>(0)
-    /// Messages that were dropped: not connected, or too much was waiting.
+    /// The number of messages that were dropped because the peer was not connected or its queue was full.
     package let sentFailures = Atomic<UInt64>(0)
     package let isConnected = Atomic<Bool>(false)
-    /// As the kernel measures them on the connection, one observation for each reading of the figures.
+    /// The connection's round-trip times as the kernel measures them, sampled each time the figures are read.
     package let roundTrips = DurationHistogram(bounds: DurationHistogram.roundTripBounds)
 }
 
 /// The figures of one replica.
 package final class ReplicaFigures: Sendable {
-    /// Saves of the log, each with its sync.
+    /// The durations of log saves, including their syncs.
     package let logSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
-    /// Checkpoints of the state, each with its sync.
+    /// The durations of state checkpoints, including their syncs.
     package let stateSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
     private let tallies = Mutex<[PeerID: PeerTally]>([:])
 

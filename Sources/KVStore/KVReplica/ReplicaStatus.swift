@@ -7,7 +7,7 @@ import Raft
 package enum ProposeError: Error, Sendable, Hashable {
     /// Nothing was proposed, or certainly nothing will be committed: the caller may try again.
     case noLeader
-    /// It may or may not be applied, now or later.
+    /// The proposal may or may not be applied, now or later.
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
@@ -28,11 +28,11 @@ package struct ReplicaMember: Hashable, Sendable {
     package var port: Int
     package var role: Role
     package var isLeader: Bool
-    /// Its addresses for clients, as it reported them.
+    /// The member's addresses for clients, as it reported them.
     package var clientURLs: [String]
-    /// It was added as a permanent learner.
+    /// Whether the member was added as a permanent learner.
     package var staysLearner: Bool
-    /// It votes and stores no keys.
+    /// Whether the member is a witness, which votes but stores no keys.
     package var isWitness: Bool
     package init(
         id: PeerID, name: String, host: String, port: Int, role: Role, isLeader: Bool, clientURLs: [String] = [],
@@ -63,29 +63,30 @@ package struct ReplicaStatus: Sendable {
     package var appliedIndex = LogIndex.zero
     package var revision = Revision(1)
     package var compactRevision = Revision.zero
-    /// Since when there is no known leader; nil while there is one.
+    /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
-    /// It lags behind the leader's commit index by more than a limit.
+    /// Whether this replica lags behind the leader's commit index by more than a limit.
     package var isBehind = false
     /// The members with a wrong state, as far as this member knows.
     package var stateTroubles = StateTroubles()
     /// This replica's state is quarantined: it differs from the majority's, and the leader's is being fetched.
     package var isQuarantined: Bool { stateTroubles.wrong.contains(id) }
     package var members: [ReplicaMember] = []
-    /// It is a member and has the cluster's state, present or earlier. False: it has nothing to serve.
+    /// Whether this replica is a member and has a current or earlier state of the cluster. If not, it has nothing to
+    /// serve.
     package var hasJoined = false
     package var keyCount = 0
     package var stateBytes = 0
     package var logBytes = 0
     /// This member votes and stores no keys.
     package let isWitness: Bool
-    /// As a leader: a voter with data is out of reach, and the witness counts for commits in its place.
+    /// On the leader: whether the witness counts for commits in place of an unreachable voter with data.
     package var isWitnessCounting = false
     package var watchCount = 0
     /// Proposals of clients that wait for their outcome.
     package var pendingProposals = 0
     package var leaseCount = 0
-    /// New writes that make the state greater are refused: it is at its limit, or too many disks are nearly full.
+    /// Whether writes that grow the state are refused, because it is at its limit or too many disks are nearly full.
     package var refusesGrowth = false
     /// This member's disk is nearly full.
     package var isDiskLow = false

@@ -4,7 +4,7 @@ import Objects
 
 struct ConfigMapKind: StoredKind {
     init() {}
-    /// Bytes of all values.
+    /// The limit on the total size of the values.
     static let bytesMax = 1 << 20
 
     func check(_ object: JSON, _ issues: inout Issues) {
@@ -45,7 +45,7 @@ struct SecretKind: StoredKind {
         if (write.object["type"]?.string ?? "").isEmpty { write.object["type"] = old["type"] }
     }
 
-    /// `stringData` is for writing only.
+    /// Merges the write-only `stringData` into `data`.
     private func mergeStrings(_ object: inout JSON) {
         for member in object["stringData"]?.object?.members ?? [] {
             object["data", member.key] = .string(Base64.encode(Array((member.value.string ?? "").utf8)))

@@ -7,7 +7,8 @@ import Logging
 import Synchronization
 
 final class ClientDismissal: Sendable {
-    /// Most elections are over by then, and balancers have asked for the master's health.
+    /// The time without a leader before clients are first asked to reconnect. By then most elections are over, and load
+    /// balancers have probed the master.
     static let grace = Duration.seconds(1)
     static let pauseMax = Duration.seconds(30)
 
@@ -49,7 +50,7 @@ final class ClientDismissal: Sendable {
 
     private func leaderFound() { state.withLock { $0.task.take() }?.cancel() }
 
-    /// Until there is a leader, which cancels the task.
+    /// Asks the clients to reconnect, at growing intervals. The task is cancelled when there is a leader again.
     private func run() async {
         var pause = Self.grace
         while true {

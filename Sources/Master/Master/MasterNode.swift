@@ -26,7 +26,7 @@ package final class MasterNode: Sendable {
     private let replica: Replica
     private let server: APIServer
     private let outsideTokens: OpenIDTokens
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil for the default, Node and then RBAC.
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
     private let serving: ServingCertificate
@@ -38,9 +38,9 @@ package final class MasterNode: Sendable {
     private let duties: Duties
     private let record: ClusterRecordKeeper
     private let peers: MasterPeers
-    /// nil: requests are not traced.
+    /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
-    /// nil: values are stored as they are.
+    /// The encryption of stored values; nil if they are stored unencrypted.
     private let encryption: ValueEncryption?
     private let keyCheck = KeyCheck()
     private let dismissal: ClientDismissal
@@ -249,7 +249,7 @@ package final class MasterNode: Sendable {
         return result
     }
 
-    /// How the API server reaches kubelets, other masters and aggregated servers.
+    /// The API server's settings, including how it reaches kubelets, other masters and aggregated servers.
     private static func serverSettings(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica
     ) throws -> APIServerConfiguration {
@@ -307,7 +307,8 @@ package final class MasterNode: Sendable {
         return HTTPServer(configuration: http, service: service, group: group, logger: logger)
     }
 
-    /// Outside clients may read everything and write everything but the API's own objects.
+    /// The etcd interface, unless it is disabled. Its clients may read everything, and write everything but the API's
+    /// own objects.
     private static func etcdServer(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica,
         _ group: any EventLoopGroup, _ logger: Logger

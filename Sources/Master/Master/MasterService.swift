@@ -102,7 +102,7 @@ struct MasterService: HTTPService {
         return status
     }
 
-    /// Why nothing can be shown yet.
+    /// The reason why this master cannot serve yet; nil if it can.
     private var missing: String? {
         if !replica.hasJoined {
             return "it has not received the cluster's state yet, or was removed from the cluster"
@@ -110,7 +110,7 @@ struct MasterService: HTTPService {
         return keyCheck.problem
     }
 
-    /// Masters that are still learners are left out.
+    /// The cluster settings for workers. Their list of masters leaves out learners and the witness.
     private var settings: ClusterSettings {
         var settings = configuration.clusterSettings
         settings.masters = replica.status.members.filter { $0.role == .voter && !$0.isWitness }
@@ -118,7 +118,7 @@ struct MasterService: HTTPService {
         return settings
     }
 
-    /// With the keys that nodes trust and use from now on.
+    /// The cluster settings for nodes, including the keys that they must trust and use from now on.
     private var settingsTree: JSON {
         var tree = settings.tree
         tree[NodeKeys.authorities] = .string(authority)

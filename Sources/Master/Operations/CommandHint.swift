@@ -3,7 +3,7 @@
 
 package enum CommandHint {
     private static let slipsMax = 2
-    /// Commands of kubeadm, k3s and docker, and what does the same here.
+    /// Commands of kubeadm, k3s and docker, with their equivalents here.
     private static let habits = [
         "reset": "tern stop", "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
         "logs": "kubectl logs, journalctl -u tern-master or -u tern-worker", "kubectl": "kubectl",
@@ -11,7 +11,7 @@ package enum CommandHint {
         "etcd-snapshot": "tern backup"
     ]
 
-    /// nil: nothing is similar.
+    /// The command that the user probably meant; nil if none is similar.
     package static func meant(_ word: String, among names: [String]) -> String? {
         if let habit = habits[word] { return habit }
         let part = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {

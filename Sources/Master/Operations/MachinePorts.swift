@@ -6,7 +6,7 @@ package struct MachinePorts: Hashable, Sendable {
     /// The programs whose commands are known.
     package enum Firewall: Sendable { case ufw, firewalld }
 
-    /// As ufw and firewalld write them: `6443/tcp`.
+    /// The ports in the notation of ufw and firewalld: `6443/tcp`.
     package var ports: [String]
 
     package init(_ ports: [String]) { self.ports = ports }
@@ -60,7 +60,7 @@ package struct MachinePorts: Hashable, Sendable {
             remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).opening(firewall))
     }
 
-    /// `silent`: the pod ranges of the workers that do not answer through the tunnel.
+    /// The finding about the overlay. `silent` has the pod ranges of the workers that do not answer through the tunnel.
     package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
         guard !silent.isEmpty else { return Finding("overlay") }
         let names = silent.prefix(Diagnosis.namesMax).map(\.description).joined(separator: ", ")

@@ -6,7 +6,7 @@ import API
 package struct PodTrace: Sendable {
     package struct Step: Sendable, Hashable {
         package var part: String
-        /// Seconds since 1970.
+        /// The time of the step in seconds since 1970.
         package var at: Double
         package var seconds: Double?
         package var text: String
@@ -149,7 +149,7 @@ package struct PodTrace: Sendable {
 
     // MARK: Result
 
-    /// From the client's request to the last step, while every time is exact; nil: the pod is not ready.
+    /// The time from the client's request until the pod was ready; nil if it is not ready or the times are rounded.
     package var readySeconds: Double? {
         guard
             pod["status", "conditions"]?.elements.contains(where: { $0["type"] == "Ready" && $0["status"] == "True" })
@@ -159,7 +159,7 @@ package struct PodTrace: Sendable {
         return ready.at + (ready.seconds ?? 0) - first.at
     }
 
-    /// Names, those of the main containers first.
+    /// The names of the containers, the main ones first.
     private var containers: [JSON] {
         ["containers", "initContainers", "ephemeralContainers"].flatMap { pod["spec", $0]?.elements ?? [] }
             .compactMap { $0["name"] }

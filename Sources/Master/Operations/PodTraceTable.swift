@@ -4,7 +4,7 @@ import API
 package enum PodTraceTable {
     private static let columns = ["STEP", "AFTER", "TOOK", "DETAILS"]
 
-    /// `tree`: what `PodTrace.tree` made, on a master that may be newer or older.
+    /// Formats the output of `PodTrace.tree`, which may come from a newer or older master.
     package static func lines(_ tree: JSON) -> [String] {
         let steps = tree["steps"]?.elements ?? []
         let begin = steps.first?["at"]?.double ?? 0
@@ -45,7 +45,7 @@ package enum PodTraceTable {
             String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }
 
-    /// `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
+    /// Formats a duration: `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
     package static func time(_ seconds: Double) -> String {
         let milliseconds = max(0, min(seconds, 1e9)) * 1000
         if milliseconds < 10 { return "\((milliseconds * 10).rounded() / 10) ms" }

@@ -4,14 +4,14 @@
 import API
 
 extension Binding {
-    /// Keeps a claim as long as it has devices.
+    /// The finalizer that keeps a claim as long as it has devices.
     static let deviceProtection = "resource.kubernetes.io/delete-protection"
     /// The time limit for preparing devices; Kubernetes' default.
     private static let devicesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
     private static let attemptsMax = 5
 
-    /// Nil when the pod may use all claims. `learn` gets each claim as it was written.
+    /// Reserves the claims for the pod, and returns nil on success. `learn` gets each claim as it was written.
     func reserve(_ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void) async -> Outcome? {
         var slow: [ClaimedDevices] = []
         for claim in claims {
@@ -100,7 +100,7 @@ extension Binding {
         }
     }
 
-    /// Nil when every device is ready for the pod.
+    /// Waits until every device is ready for the pod. Returns nil on success, and otherwise the problem.
     private func awaitConditions(_ claims: [ClaimedDevices]) async -> String? {
         let end = ContinuousClock.now + Self.devicesWithin
         var pause = Duration.milliseconds(20)

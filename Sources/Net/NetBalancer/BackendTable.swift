@@ -48,8 +48,8 @@ package enum BackendHealth: Hashable, Sendable {
 package struct BackendTable: Sendable {
     /// Probes in a row that must succeed before a failed backend is active again.
     package static let recoveryProbes = 2
-    /// Failed probes after which a backend that refuses connections loses those that it has: about 3 s. A server that
-    /// stops takes no new ones and still answers the requests in flight.
+    /// The number of failed probes, about 3 s, after which a backend that refuses connections loses its existing ones.
+    /// A stopping server accepts no new connections but still answers the requests in flight.
     package static let leavingProbes = 10
 
     private struct Row: Sendable {
@@ -61,21 +61,21 @@ package struct BackendTable: Sendable {
         /// one.
         var ended = 0
         var isCutOff = false
-        /// It has lost its connections since it failed.
+        /// Whether the backend has lost its connections since it failed.
         var isAbandoned = false
-        /// Failed probes since it refused a connection; nil: it has not.
+        /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
         var probesSinceRefusal: Int?
 
         var isLeaving: Bool { probesSinceRefusal.map { $0 < BackendTable.leavingProbes } ?? false }
 
-        /// It is not failed, and passed its last probe.
+        /// Whether the backend has not failed and passed its last probe.
         var isFine: Bool { state != .failed && failures == 0 }
     }
     private var rows: [Backend: Row] = [:]
     private var turn = 0
     private let probeFailuresMax: Int
 
-    /// `probeFailuresMax`: failed probes in a row after which a backend counts as failed.
+    /// `probeFailuresMax` is the number of consecutive failed probes after which a backend counts as failed.
     package init(_ backends: [Backend], probeFailuresMax: Int = 2) {
         self.probeFailuresMax = probeFailuresMax
         replace(backends)
@@ -94,7 +94,7 @@ package struct BackendTable: Sendable {
     /// The backends that said at their last answer that they are cut off.
     package var cutOff: [Backend] { backends.filter { rows[$0]?.isCutOff == true } }
 
-    /// New list; known backends keep their state. Returns those that are gone.
+    /// Replaces the list; known backends keep their state. Returns those that are gone.
     @discardableResult
     package mutating func replace(_ backends: [Backend]) -> [Backend] {
         let gone = rows.keys.filter { !backends.contains($0) }.sorted()
@@ -131,8 +131,8 @@ package struct BackendTable: Sendable {
         rows[backend]?.ended += 1
     }
 
-    /// The backend refused a connection: it gets no new ones, and keeps those that it has for now. Returns whether this
-    /// is the first refusal since it last answered.
+    /// Records that a backend refused a connection. It gets no new ones, but keeps its existing ones for now. Returns
+    /// whether this is the first refusal since it last answered.
     @discardableResult package mutating func refused(_ backend: Backend) -> Bool {
         let isFirst = rows[backend]?.probesSinceRefusal == nil
         rows[backend]?.state = .failed

@@ -19,10 +19,10 @@ package struct ForwardedAnswer: Hashable, Sendable {
     package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
     package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
 
-    /// Memory that it takes.
+    /// The approximate memory that the answer takes, in bytes.
     package var size: Int { bytes.count + records.count * 100 }
 
-    /// Nil when the bytes do not answer this question.
+    /// Decodes an upstream response; nil if it does not answer this question.
     package init?(decoding message: [UInt8], to question: DNSQuestion) {
         do {
             var reader = DNSReader(message)
@@ -53,7 +53,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
         }
     }
 
-    /// How long other clients may get it; 0: not at all (RFC 2308 §5 for negative answers).
+    /// How long the answer may be cached; 0 if not at all (RFC 2308 §5 for negative answers).
     package var secondsToKeep: UInt32 {
         if isTruncated { return 0 }
         if code == DNSCode.serverFailure { return Self.failureSeconds }
@@ -94,7 +94,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
 
     private func end(of kept: Int) -> Int { kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound }
 
-    /// The answers of types that are valid on their own: addresses, aliases, texts.
+    /// The answer records of the types that are valid on their own: A, AAAA, CNAME and TXT.
     package var answers: [DNSRecord] {
         records.filter { $0.section == 1 }.compactMap { _, record in
             let content = Array(bytes[record.data])

@@ -11,7 +11,8 @@ package final class GRPCLocalCall: GRPCCallCarrier {
 
     private var waiting = CircularBuffer<GRPCServerOutgoing>()
     private var call: GRPCServerCall?
-    /// `next` runs. The service may send more from within it; the owner must have the older answer first.
+    /// Whether `next` is running. The service may send more from within it, but the owner must get the older answer
+    /// first.
     private var isTaking = false
     private let onAnswer: () -> Void
 
@@ -35,7 +36,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         call.inputEnded()
     }
 
-    /// Takes the next message or the end; nil: nothing has come. After the end nothing follows.
+    /// Takes the next message or the final status; nil if nothing has arrived. Nothing follows the status.
     package func next() -> Answer? {
         guard let call, !waiting.isEmpty else { return nil }
         isTaking = true

@@ -20,7 +20,8 @@ struct AuthorityLimits {
         }
     }
 
-    /// `below`: the certificates from the leaf to the one that this CA signed.
+    /// Checks this CA's path length and name constraints. `below` has the certificates from the leaf to the one that
+    /// this CA signed.
     func check(_ below: [Certificate]) throws(PKIError) {
         // Self-issued CA certificates do not count toward the path length.
         let between = below.dropFirst().count { $0.subject != $0.issuer }
@@ -76,14 +77,14 @@ private enum Match {
         name.map { part in part.map { "\($0.type)=\((String($0.value) ?? "").lowercased())" } }
     }
 
-    /// `.example.com` means only hosts below it.
+    /// Whether a host name satisfies a name constraint. One like `.example.com` matches only hosts below it.
     private static func isHost(_ name: String, below top: String) -> Bool {
         let (name, top) = (name.lowercased(), top.lowercased())
         if top.isEmpty { return true }
         return top.hasPrefix(".") ? name.hasSuffix(top) : name == top || name.hasSuffix("." + top)
     }
 
-    /// `range`: an address, then its mask.
+    /// Whether an address is in `range`, which is a network address followed by its mask.
     private static func isAddress(_ address: ArraySlice<UInt8>, in range: ArraySlice<UInt8>) -> Bool {
         guard range.count == 2 * address.count else { return false }
         let (network, mask) = (range.prefix(address.count), range.suffix(address.count))

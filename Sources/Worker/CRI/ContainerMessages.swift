@@ -16,7 +16,7 @@ package struct ContainerMount: Sendable, Equatable {
     package var propagation = MountPropagation.none
     /// The runtime gives the files the container's SELinux label.
     package var isRelabelled = false
-    /// Mounts below a read-only one are read-only too.
+    /// Whether the mounts below a read-only mount are read-only too.
     package var isReadOnlyRecursively = false
     /// The ids as which the container sees the files' owners.
     package var users: UserRange?
@@ -53,15 +53,15 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var cpuShares: Int64 = 0
     package var memoryLimitBytes: Int64 = 0
     package var oomScoreAdjust: Int64 = 0
-    /// Those that the container may use, as `0-3,8`; empty leaves them as they are.
+    /// The CPUs that the container may use, such as `0-3,8`; empty leaves them unchanged.
     package var processors = ""
     /// NUMA nodes from which it gets memory, as `0-1`; empty leaves them as they are.
     package var memoryNodes = ""
-    /// Bytes by size of the page, as `2MB`.
+    /// The huge page limits in bytes, by page size such as `2MB`.
     package var hugePages: [String: Int64] = [:]
     /// Values for files of cgroup version 2.
     package var files: [String: String] = [:]
-    /// Of a pod's group alone, which the kubelet makes itself; 0: any number.
+    /// The process limit; 0 for no limit. Applies only to a pod's cgroup, which the kubelet creates itself.
     package var processesMax: Int64 = 0
     package init() {}
 
@@ -121,7 +121,7 @@ package struct ContainerSecurity: Sendable, Equatable {
     package var runAsGroup: Int64?
     package var isRootReadOnly = false
     package var supplementalGroups: [Int64] = []
-    /// No groups but these, whatever the image says.
+    /// Whether the container gets only the listed groups, whatever the image says.
     package var hasStrictGroups = false
     package var noNewPrivileges = false
     package var maskedPaths: [String] = []
@@ -189,9 +189,9 @@ package struct ContainerConfig: Sendable, Equatable {
     package var tty = false
     package var resources = ContainerResources()
     package var security = ContainerSecurity()
-    /// Names of the Container Device Interface.
+    /// Device names in the notation of the Container Device Interface (CDI).
     package var namedDevices: [String] = []
-    /// The signal that ends the container, by its number in CRI; 0: the image's.
+    /// The signal that stops the container, by its number in CRI; 0 selects the image's.
     package var stopSignal: Int32 = 0
     package init() {}
 
@@ -314,7 +314,7 @@ package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     package var labels: [String: String] = [:]
     package var annotations: [String: String] = [:]
     package var logPath = ""
-    /// As the runtime put them in place; nil when it does not say.
+    /// The resources that the runtime has applied; nil if it does not report them.
     package var resources: ContainerResources?
     /// Mounts that are read-only with everything below them.
     package var recursiveMounts: Set<String> = []

@@ -11,12 +11,12 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
         self.message = message
     }
 
-    /// cri-dockerd passes on Docker's message without the gRPC code.
+    /// Whether the object was not found. cri-dockerd passes on Docker's message without the gRPC code.
     package var isNotFound: Bool { code == 5 || (code == 2 && message.contains("No such container")) }
     package var isDeadlineExceeded: Bool { code == 4 }
     var isUnimplemented: Bool { code == 12 }
     package var description: String { message }
-    /// As Kubernetes prints it in events.
+    /// The error as Kubernetes prints it in events.
     package var rpcDescription: String { "rpc error: code = \(Self.name(code)) desc = \(message)" }
 
     private static let names = [
@@ -55,7 +55,7 @@ package protocol ContainerRuntime: Sendable {
     func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus
     func containerStats() async throws(RuntimeError) -> [ContainerStats]
     func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError)
-    /// Tells the runtime a resized pod's amounts. A runtime that does not implement the call counts as told.
+    /// Reports a resized pod's resources to the runtime. Succeeds if the runtime does not implement the call.
     func updateSandbox(
         _ id: String, resources: ContainerResources, overhead: ContainerResources?
     ) async throws(RuntimeError)
@@ -68,7 +68,7 @@ package protocol ContainerRuntime: Sendable {
     func attach(_ id: String, _ streams: StreamOptions) async throws(RuntimeError) -> String
     func portForward(sandboxID: String, ports: [Int32]) async throws(RuntimeError) -> String
     func images() async throws(RuntimeError) -> [Image]
-    /// nil when the image is not there.
+    /// The status of an image; nil if it is not present.
     func image(_ reference: String) async throws(RuntimeError) -> Image?
     /// Returns the image's reference.
     func pullImage(

@@ -8,11 +8,13 @@ package struct RuntimeClient: ContainerRuntime {
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
-    /// Kubernetes' default for calls that neither stop, pull nor execute.
+    /// Kubernetes' default timeout for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
-    /// Pods share a pull, and containerd 1.6 never gives up a stalled one: without a limit they would wait for ever.
+    /// The timeout of a pull. Pods share a pull, and containerd 1.6 never gives up a stalled one, so they would
+    /// otherwise wait for ever.
     static let pullSeconds: Int64 = 3600
-    /// For commands without a limit of their own: hooks end with their container or with the pod's grace period.
+    /// The timeout of commands that have none of their own. Hooks end with their container or with the pod's grace
+    /// period.
     package static let unlimitedSeconds: Int64 = 365 * 86_400
 
     let call: Call
@@ -194,7 +196,7 @@ package struct RuntimeClient: ContainerRuntime {
         return try sessionURL(bytes)
     }
 
-    /// Where the runtime's streaming server waits for the session. cri-dockerd leaves out the scheme:
+    /// The URL of a session on the runtime's streaming server. cri-dockerd omits the scheme:
     /// `//127.0.0.1:40000/cri/exec/...`.
     private func sessionURL(_ bytes: [UInt8]) throws(RuntimeError) -> String {
         let answer: SingleString = try decode(bytes)

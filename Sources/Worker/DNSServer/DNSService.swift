@@ -8,13 +8,13 @@ import NetDNS
 import NetPlaces
 import Synchronization
 
-/// Where the server listens and whom it asks.
+/// The server's listening addresses, its domain and its upstream servers.
 package struct DNSConfiguration: Sendable {
     /// The addresses at which it answers.
     package var hosts: [String]
     package var port: Int
     package var domain: String
-    /// Addresses of servers for every other name, a port other than 53 behind `#`.
+    /// The servers for all other names, each an address with an optional `#port`.
     package var upstreams: [String]
 
     package init(host: String, port: Int = 53, domain: String = "cluster.local", upstreams: [String]) {
@@ -163,7 +163,7 @@ final class DNSDatagramHandler: ChannelInboundHandler {
 final class DNSStreamHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
-    /// Most unanswered questions of one connection; with more, nothing more is read from it.
+    /// The limit on the unanswered questions of one connection. Above it, nothing more is read from the connection.
     static let openMax = 64
 
     private let resolver: DNSResolver
@@ -171,7 +171,7 @@ final class DNSStreamHandler: ChannelInboundHandler {
     private let isRefused: Bool
     private var open = 0
 
-    /// `isRefused`: too many connections are there already; this one ends at once.
+    /// With `isRefused` there are too many connections already, and this one is closed at once.
     init(_ resolver: DNSResolver, _ client: String, isRefused: Bool) {
         (self.resolver, self.client, self.isRefused) = (resolver, client, isRefused)
     }

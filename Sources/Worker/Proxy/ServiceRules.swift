@@ -37,7 +37,7 @@ package struct MapKey: Hashable, Comparable, Sendable {
 package struct ReservedPlaces: Sendable {
     /// Service addresses that the node answers itself.
     package var addresses: Set<IPAddress>
-    /// Ports at addresses: the masters', and what the node's own parts listen on.
+    /// The addresses and ports of the masters and of the node's own listeners.
     package var places: Set<ServiceTarget>
     package var nodePorts: Set<UInt16>
 
@@ -61,9 +61,9 @@ package struct ReservedPlaces: Sendable {
 /// The node that the rules are for, as one address family sees it.
 package struct ProxyPlace: Sendable {
     package var node: String
-    /// nil: the node has none of the family.
+    /// The node's address in this family; nil if it has none.
     package var nodeAddress: IPAddress?
-    /// Its family is that of all the rules.
+    /// The pod range. Its family is that of all the rules.
     package var podNetwork: CIDR
     package var reserved: ReservedPlaces
 
@@ -148,7 +148,7 @@ package struct ServiceRules: Hashable, Sendable {
         .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
     }
 
-    /// The same rules, with endpoints at the places that they have in `old`.
+    /// The same rules, with each endpoint at the index that it has in `old` where possible.
     func placed(like old: Self) -> Self {
         var rules = self
         for (key, value) in elements {
@@ -168,8 +168,8 @@ package struct ServiceRules: Hashable, Sendable {
         }
     }
 
-    /// Policy `Local` keeps the client's address and this node's endpoints. Pods and the node itself are clients inside
-    /// the cluster: they get any endpoint, as if their packets went out to the balancer and came back.
+    /// The rules for external traffic. The policy `Local` keeps the client's address and uses this node's endpoints.
+    /// Pods and the node itself get any endpoint, as if their packets had gone out to the load balancer and come back.
     private func externalRules(
         _ service: ProxyService, _ choice: EndpointChoice, _ cluster: String, _ local: String, _ place: ProxyPlace
     ) -> [ServiceRule] {
@@ -184,7 +184,8 @@ package struct ServiceRules: Hashable, Sendable {
         return rules
     }
 
-    /// `chain`: nil when connections may go to any endpoint.
+    /// Adds the rules for a port's external addresses and node port. `chain` is nil if connections may go to any
+    /// endpoint.
     private mutating func addExternal(
         _ addresses: [IPAddress], _ nodePort: UInt16, _ port: ServicePort, _ chain: String?,
         _ service: ProxyService, _ choice: EndpointChoice

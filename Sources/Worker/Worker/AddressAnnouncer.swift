@@ -12,9 +12,9 @@ import Synchronization
 package struct AnnouncedAddresses: Hashable, Sendable {
     /// All that workers answer for.
     package var known: Set<IPAddress>
-    /// Those that this node can serve.
+    /// The addresses that this node can serve.
     package var served: Set<IPAddress>
-    /// false: other nodes should take over, where there are any.
+    /// False if other nodes should take over where they can.
     package var isPreferred: Bool
 
     package init(known: Set<IPAddress> = [], served: Set<IPAddress> = [], isPreferred: Bool = true) {
@@ -51,7 +51,7 @@ package final class AddressAnnouncer: Sendable {
 
     package func set(_ addresses: AnnouncedAddresses) { mailbox.change { $0.addresses = addresses } }
 
-    /// Gives every address to other workers; returns when they have been told.
+    /// Hands every address over to other workers, and returns once they have been notified.
     package func stop() {
         mailbox.change { $0.isStopped = true }
         let running = thread.withLock { thread in
@@ -88,7 +88,7 @@ private final class Mailbox: Sendable {
         close(writer)
     }
 
-    /// A full pipe wakes the reader as well.
+    /// Changes the content and wakes the reader. The write may fail, because a full pipe wakes the reader too.
     func change(_ body: (inout Content) -> Void) {
         content.withLock { body(&$0) }
         var byte: UInt8 = 0
@@ -122,7 +122,7 @@ private final class AnnouncerLoop {
     private var arranged = AnnouncedAddresses()
     private var nextLook: Int64 = 0
     private var lastError = ""
-    /// Since when an address has a second user; nil after that was reported.
+    /// The time since which another machine has also used an address; nil once that was reported.
     private var conflicts: [IPAddress: Int64?] = [:]
 
     init(_ mailbox: Mailbox, _ nodeAddress: IPAddress, _ logger: Logger) {
@@ -153,7 +153,8 @@ private final class AnnouncerLoop {
         poll(&waits, nfds_t(waits.count), pause)
     }
 
-    /// Opens and closes devices as the addresses demand, and tells each group what the node can serve there.
+    /// Opens and closes devices as the addresses require, and tells each device's group which addresses the node can
+    /// serve.
     private func arrange(_ wanted: AnnouncedAddresses, _ now: Int64) {
         arranged = wanted
         nextLook = now + Self.lookMilliseconds

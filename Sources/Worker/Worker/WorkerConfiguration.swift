@@ -19,9 +19,9 @@ package struct WorkerConfiguration: Sendable {
     package var masters: [Backend]
     /// The cluster's CA, and the node's certificates and keys.
     package var files: NodeFiles
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
-    /// Replace certificates before they end.
+    /// Whether certificates are renewed before they expire.
     package var rotatesCertificates = true
     package var clusterDomain = "cluster.local"
     /// Kernel parameters beside the safe ones that pods may set.
@@ -29,35 +29,37 @@ package struct WorkerConfiguration: Sendable {
     package var overlay = OverlayBackend.vxlan
     /// The number of this node's tunnel (VNI), if its operator chose one.
     package var tunnelNumber: UInt32?
-    /// Enforce NetworkPolicies. Otherwise another program does.
+    /// Whether this worker enforces NetworkPolicies. Otherwise another program does.
     package var hasPolicies = true
-    /// Answer for Services. Otherwise another program does, and only those of the masters and of DNS are this node's.
+    /// Whether this worker proxies Services. Otherwise another program does, and the worker serves only those of the
+    /// masters and of DNS.
     package var hasProxy = true
     /// Machines beside the nodes that may send into the tunnel: routers that translate nodes' addresses.
     package var tunnelSources: [CIDR] = []
-    /// Answer by ARP and neighbour discovery for addresses that the masters gave to load balancers.
+    /// Whether this worker answers ARP and neighbour discovery for the addresses that the masters gave to load
+    /// balancers.
     package var announcesAddresses = true
-    /// nil: the worker runs a containerd of its own.
+    /// The endpoint of an external runtime; nil if the worker runs its own containerd.
     package var runtimeEndpoint: String?
     /// The balancer's port, on 127.0.0.1 and on the service address; pods reach it through port 443 there.
     var balancerPort = 6444
     /// The DNS server's port on its service address; pods reach it through port 53 there.
     var dnsPort = 6453
     var kubeletPort = 10250
-    /// On 127.0.0.1.
+    /// The kubelet's health port on 127.0.0.1.
     var kubeletHealthPort = 10248
     package var tlsRules = TLSRules()
     var proxyHealthPort = 10256
     /// Port on 127.0.0.1 that answers `/proxyMode`.
     var proxyStatusPort = 10249
-    /// An HTTP proxy for pulls of images, and what is reached without it.
+    /// An HTTP proxy for image pulls. The next field lists the hosts that bypass it.
     package var egressProxy: String?
     package var egressDirect: String?
     package var leaseSeconds: Int64 = 8
-    /// Where spans of pods' starts are sent; nil: nowhere.
+    /// The settings for tracing the starts of pods; nil disables it.
     package var tracing: TracerSettings?
     package var evictionThresholds = EvictionThresholds()
-    /// How much of the machine pods, their logs and images may use.
+    /// The limits on how much of the machine may be used by pods, their logs and images.
     package var limits = NodeLimits()
     package static let podsMax = NodePods.podsMax
     package var cloud = CloudPlace()
@@ -69,30 +71,30 @@ package struct WorkerConfiguration: Sendable {
     package var machineSettings = MachineSettings.Rule.set
     /// A folder with manifests of static pods, or one manifest.
     package var manifestPath: String?
-    /// Answers with manifests of static pods.
+    /// A URL that serves manifests of static pods.
     package private(set) var manifestURL: String?
     /// Taints with which a new node begins.
     package private(set) var taints: [(key: String, value: String, effect: String)] = []
-    /// Images that are pulled at a time; nil: any number.
+    /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
-    /// CPUs that no container gets for itself; nil: no container has CPUs of its own.
+    /// The CPUs that are never assigned exclusively; nil if no container gets exclusive CPUs.
     package private(set) var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package private(set) var topology = TopologySettings()
     package private(set) var swapBehavior = SwapBehavior.noSwap
-    /// The cgroup driver, for a container runtime that does not say; nil: unknown.
+    /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package private(set) var groupDriver: GroupDriver?
-    /// When a container has too little memory, the kernel ends one of its processes instead of all.
+    /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
-    /// Processes and threads that one pod may have; 0: any number.
+    /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
-    /// How pods end when the machine shuts down; nil: with it.
+    /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package private(set) var shutdown: ShutdownPlan?
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""
-    /// Make the machine's firewall pass pods' packets. Otherwise the worker only logs the commands for it.
+    /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
     /// The last lines of this process's log.
     package var log = LogBook()
@@ -144,9 +146,9 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// With the policy `static` containers get CPUs of their own, but none of these (`0,2-3`), which otherwise are only
-    /// as many as pods cannot request. Without a list, as many as `limits` reserves. False for another policy, and when
-    /// no CPU or all of them would be reserved.
+    /// Sets the CPU manager's policy and the reserved CPUs (`0,2-3`). With `static`, containers get exclusive CPUs, but
+    /// never reserved ones; without a list, as many are reserved as `limits` says. With `none`, only the number of
+    /// reserved CPUs counts. Returns false for another policy, or if no CPU or all of them would be reserved.
     package mutating func setProcessors(policy: String, reserved text: String?) -> Bool {
         let machine = CPUTopology.read(topology.systemDirectory)
         let amount = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
@@ -174,8 +176,8 @@ package struct WorkerConfiguration: Sendable {
             && MachineMemory.read(topology.systemDirectory).mask.count <= TopologyPolicy.nodesMax
     }
 
-    /// Gives containers memory of certain NUMA nodes, but none of what these texts name (`0:memory=1Gi`); false when
-    /// they name no memory, or more than there is.
+    /// Enables NUMA-aware memory assignment, with reservations such as `0:memory=1Gi`. Returns false if they are
+    /// invalid, or if the machine has too many NUMA nodes.
     package mutating func setReservedMemory(_ texts: [String]) -> Bool {
         let machine = MachineMemory.read(topology.systemDirectory)
         topology.reservedMemory = TopologySettings.reservedMemory(texts, of: machine)

@@ -135,7 +135,7 @@ struct KVCommand: AsyncParsableCommand {
         Glibc.exit(0)
     }
 
-    /// Like etcd, a member that was removed from the cluster ends.
+    /// Ends the process once this member is removed from the cluster, as etcd does.
     private func endWhenRemoved(_ replica: Replica, _ logger: Logger) async {
         var wasMember = false
         while true {
@@ -179,12 +179,12 @@ struct KVCommand: AsyncParsableCommand {
         settings.streamsMax = max(1, min(Int(maxConcurrentStreams), Self.streamsMax))
     }
 
-    /// With so many comparisons, and as many operations in each branch, a transaction stays below the state machine's
-    /// limit.
+    /// The limit on a transaction's comparisons and on the operations of each branch. It keeps a transaction below the
+    /// state machine's limit.
     static let txnOpsMax = 1024
     /// The largest request that fits into one entry of the log.
     static let requestBytesMax = 7 << 20
-    /// Limits the memory of one connection, far above what clients need.
+    /// The limit on the streams of one connection. It bounds memory, and is far above the need of any client.
     static let streamsMax = 100_000
 
     private func tlsRules() throws -> TLSRules {

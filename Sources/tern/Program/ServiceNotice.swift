@@ -7,15 +7,15 @@ enum ServiceNotice {
     private static let variable = "NOTIFY_SOCKET"
     private static let sendSecondsMax = 5
 
-    /// The socket's name; nil: nobody waits for notices. Programs that this one starts must not speak for it, so the
-    /// variable is removed.
+    /// The name of the notification socket; nil if no service manager listens. The variable is removed, so that child
+    /// processes do not send notices for this one.
     private static let socketName: String? = {
         guard let name = getenv(variable).map({ String(cString: $0) }), !name.isEmpty else { return nil }
         unsetenv(variable)
         return name
     }()
 
-    /// Call it before other programs are started.
+    /// Reads and removes the variable. Call it before other programs are started.
     static func prepare() { _ = socketName }
 
     /// Reports readiness. A service that only waits for other machines counts as ready, so that starting machines one
@@ -25,7 +25,7 @@ enum ServiceNotice {
     /// The process will end soon. Then it must: the manager kills it after the unit's time.
     static func stopping() { send("STOPPING=1") }
 
-    /// For a program that takes the place of this one in the same process.
+    /// Restores the environment variable, for a program that replaces this one in the same process.
     static func prepareReplacement() { if let socketName { setenv(variable, socketName, 1) } }
 
     private static func send(_ text: String) {

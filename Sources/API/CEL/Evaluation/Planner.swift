@@ -9,7 +9,7 @@ struct Plan {
     let run: Step
     /// The value, if it is known before the evaluation.
     var constant: CELValue?
-    /// For a selection: the evaluation without the price of the whole selection.
+    /// For a field selection: the same evaluation without the cost of the whole selection.
     var bare: Step?
 
     init(_ run: @escaping Step, bare: Step? = nil) {
@@ -251,7 +251,8 @@ extension Planner {
         return { frame in try apply(links, to: try base(&frame), &frame) }
     }
 
-    /// After an optional value all further selections are optional, and so is the result.
+    /// Applies a chain of selections to `base`. After an optional value, all further selections are optional, and so is
+    /// the result.
     private static func apply(_ links: [Link], to base: CELValue, _ frame: inout Frame) throws -> CELValue {
         var value = base
         var isOptional = false
@@ -281,7 +282,7 @@ extension Planner {
         return isOptional ? .optional(value) : value
     }
 
-    /// `has(a.b.c)`: only the last name may be missing.
+    /// Plans `has(a.b.c)`, in which only the last name may be missing.
     private func presence(_ field: String, _ base: @escaping Step, _ links: [Link]) -> Plan {
         let follow = links.isEmpty ? base : Self.follow(base, links)
         return Plan { frame in

@@ -49,7 +49,7 @@ enum TextFormat {
         return written
     }
 
-    /// nil for an unknown verb.
+    /// Formats a value for one verb; nil if the verb is unknown.
     private static func write(_ value: CELValue, _ verb: Unicode.Scalar, _ digits: Int) throws(CELFailure) -> String? {
         switch verb {
         case "s": return try string(value)
@@ -72,7 +72,7 @@ enum TextFormat {
         CELFailure("error during formatting: \(message), was given \(value.runtimeType.name)")
     }
 
-    /// The reason why a clause accepts no value of a type; nil: it may accept one.
+    /// The error if a verb accepts no value of this type; nil if it may accept one.
     static func refusal(_ verb: Unicode.Scalar, _ type: CELType) -> String? {
         let numbers: Set<CELType> = [.int, .uint]
         let wanted: (types: Set<CELType>, message: String)
@@ -110,7 +110,7 @@ enum TextFormat {
         throw refused("\(clause) clause can only be used on doubles", value)
     }
 
-    /// `1234567.5` as `1,234,567.5`.
+    /// Inserts thousands separators: `1234567.5` becomes `1,234,567.5`.
     private static func grouped(_ text: String) -> String {
         let special = ["NaN": "NaN", "+Inf": "\u{221E}", "-Inf": "-\u{221E}"]
         if let known = special[text] { return known }
@@ -196,7 +196,7 @@ enum TextFormat {
             + "}"
     }
 
-    /// Inside lists and maps, values have the form of literals.
+    /// Formats a value as a literal, the form that it has inside lists and maps.
     private static func literal(_ value: CELValue) throws(CELFailure) -> String {
         switch value {
         case .string, .bytes:

@@ -43,14 +43,14 @@ private struct Expansion {
         return Expression(.fold(fold), at: offset)
     }
 
-    /// `filter ? step : accumulator`.
+    /// Builds `filter ? step : accumulator`, or just `step` without a filter.
     func only(_ filter: Expression?, _ step: Expression) -> Expression {
         filter.map { call(Operator.conditional, $0, step, result) } ?? step
     }
 }
 
 extension Parser {
-    /// nil: the call is not a macro.
+    /// Expands a macro call; nil if the call is not a macro.
     mutating func expandMacro(
         _ function: String, target: Expression?, _ arguments: [Expression], at offset: Int
     ) throws(Stop) -> Expression? {
@@ -84,7 +84,7 @@ extension Parser {
         return Expression(.select(operand, field: field, isTest: true), at: make.offset)
     }
 
-    /// The names of a fold's variables; nil: a mistake was reported.
+    /// The names of a fold's variables; nil after an error was reported.
     private mutating func variables(_ arguments: ArraySlice<Expression>, _ message: String) -> [String]? {
         var names: [String] = []
         for argument in arguments {

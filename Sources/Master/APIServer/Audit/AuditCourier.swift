@@ -7,9 +7,9 @@ import Synchronization
 
 /// One event on its way to one backend.
 struct AuditEntry: Sendable {
-    /// nil for a placeholder that only holds a waiting request's position in the queue.
+    /// The event; nil for a placeholder that only holds a waiting request's position in the queue.
     let record: AuditRecord?
-    /// Called once: whether the backend has the event.
+    /// Called once, with whether the backend has stored the event.
     let done: (@Sendable (Bool) -> Void)?
 }
 
@@ -23,7 +23,7 @@ final class AuditCourier: Sendable {
     }
 
     let mode: AuditDelivery.Mode
-    /// How long a stopping master waits for this backend; nil: until it is done.
+    /// How long a stopping master waits for this backend; nil to wait until it is done.
     private let farewellTime: TimeAmount?
     private let state: Mutex<State>
     private let eventLoop: any EventLoop
@@ -42,7 +42,7 @@ final class AuditCourier: Sendable {
 
     private static var now: Double { Double(NIODeadline.now().uptimeNanoseconds) / 1e9 }
 
-    /// False: the buffer is full, and the event is lost.
+    /// Queues an event. Returns false if the buffer is full and the event is lost.
     func add(_ record: AuditRecord, _ done: (@Sendable (Bool) -> Void)?) -> Bool {
         let isKept = state.withLock {
             $0.queue.add(AuditEntry(record: record, done: done), bytes: record.bytes, now: Self.now)

@@ -34,15 +34,15 @@ package struct AuditDelivery: Sendable, Hashable {
     package var batchEventsMax: Int
     /// A smaller batch leaves this long after its first event.
     package var batchWaitSeconds = 30.0
-    /// nil: batches leave as fast as the backend takes them.
+    /// The rate limit for batches; nil sends them as fast as the backend accepts them.
     package var throttle: Throttle?
-    /// Longer events lose their bodies; nil: they keep them.
+    /// The size above which an event loses its bodies; nil for no limit.
     package var eventBytesMax: Int?
     package var batchBytesMax = 10 << 20
 
     package struct Throttle: Sendable, Hashable {
         package var batchesPerSecond: Double
-        /// Batches that may leave at once after a pause.
+        /// The number of batches that may be sent at once after a pause.
         package var burst: Int
 
         package init(batchesPerSecond: Double = 10, burst: Int = 15) {
@@ -67,11 +67,11 @@ package struct AuditDelivery: Sendable, Hashable {
 
 /// The file of the audit log and its limits.
 package struct AuditFileSettings: Sendable {
-    /// `-` is the standard output.
+    /// The file's path, or `-` for the standard output.
     package var path: String
-    /// 0: rotated files are not deleted by age.
+    /// The age in days at which rotated files are deleted; 0 for no limit.
     package var ageDaysMax = 366
-    /// 0: rotated files are not deleted by number.
+    /// The number of rotated files to keep; 0 for no limit.
     package var backupsMax = 100
     package var megabytesMax = 100
     package var delivery = AuditDelivery.file

@@ -9,7 +9,7 @@ struct OpenAPISchemas {
 
     private let customForm: CustomSchemaForm
 
-    /// `isV2`: custom resources in the form of OpenAPI v2.
+    /// With `isV2`, custom resources are described in the form of OpenAPI v2.
     init(_ schema: SchemaTable, isV2: Bool = false) {
         self.schema = schema
         customForm = CustomSchemaForm(isV2: isV2)
@@ -37,7 +37,7 @@ struct OpenAPISchemas {
         addList(resource)
     }
 
-    /// `<Kind>List`, which the table may not have as a definition of its own.
+    /// Adds the schema `<Kind>List`, which the table may not have as a definition of its own.
     mutating func addList(_ resource: ResourceSchema) {
         guard resource.verbs.contains("list") else { return }
         if let list = schema.type(named: resource.definition + "List") { pending.append(list) }

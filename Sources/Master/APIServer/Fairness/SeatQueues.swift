@@ -7,14 +7,14 @@
 
 package struct SeatQueues: Sendable {
     package struct Shape: Sendable, Equatable {
-        /// nil: no limit.
+        /// The number of seats; nil for no limit.
         package var seats: Int?
-        /// 0: a request that finds no free seat is refused.
+        /// The number of queues. With 0, a request that finds no free seat is rejected.
         package var queues = 0
         package var hand = 0
-        /// The most requests that may wait in one queue.
+        /// The maximum number of requests that may wait in one queue.
         package var lengthMax = 0
-        /// More queues cost time and improve nothing.
+        /// The maximum number of queues. More would cost time and improve nothing.
         package static let queuesMax = 1024
 
         package init(seats: Int? = nil, queues: Int = 0, hand: Int = 0, lengthMax: Int = 0) {
@@ -36,7 +36,7 @@ package struct SeatQueues: Sendable {
 
     package enum Arrival: Sendable, Equatable {
         case seated
-        /// `length`: the length of the queue, including this request.
+        /// The request waits in a queue whose length, including this request, is `length`.
         case queued(Ticket, length: Int)
         case refused(Refusal)
     }
@@ -119,7 +119,7 @@ package struct SeatQueues: Sendable {
         return true
     }
 
-    /// `flow` is a hash of the request's flow.
+    /// Seats, queues or rejects a request. `flow` is a hash of its flow.
     package mutating func arrive(flow: UInt64, width: Int, now: Double) -> Arrival {
         if takeFree(width) { return .seated }
         guard shape.queues > 0 else { return .refused(.noSeat) }

@@ -85,7 +85,7 @@ package struct Reviews: Sendable {
 extension Reviews {
     private static let group = "authorization.k8s.io"
 
-    /// `user` nil: the review names the user.
+    /// Answers an access review for `user` or, if that is nil, for the user in its spec.
     private func access(
         _ object: JSON, user: UserInfo?, namespace: String?, _ reader: any ObjectReader
     )
@@ -171,7 +171,7 @@ extension Reviews {
         )
     }
 
-    /// Empty texts are not printed.
+    /// The value without empty strings and nulls.
     private static func withoutEmpty(_ value: JSON) -> JSON {
         guard case .object(let object) = value else { return value }
         let members = object.members.filter { $0.value != "" && !$0.value.isNull }

@@ -15,7 +15,7 @@ struct PodWrite: Sendable {
     var user: String
     /// The client as the owner of the pod's fields: `kubectl-run`.
     var manager: String
-    /// The ID of the request; nil: a loop of this master wrote.
+    /// The ID of the request; nil for a write by one of this master's control loops.
     var request: String?
     var began: Double
     var marks: WriteTimes.Marks
@@ -39,7 +39,7 @@ package final class PodJournal: Sendable {
 
     private struct State {
         var writes: [String: [PodWrite]] = [:]
-        /// Uids in the order of their first write; `next` is the place of the oldest when all places are taken.
+        /// The pods' uids in the order of their first write. When the ring is full, `next` is the index of the oldest.
         var uids: [String] = []
         var next = 0
     }

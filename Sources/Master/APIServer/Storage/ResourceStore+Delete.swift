@@ -15,7 +15,7 @@ extension ResourceStore {
         }
     }
 
-    /// `change` makes the changes that the deletion writes beside its own marks.
+    /// Plans a deletion. `change` makes further changes to the object, which are written with the deletion marks.
     func planDelete(
         _ call: WriteCall, _ removal: Removal, _ view: KVView, change: (JSON) -> JSON = { $0 }
     ) throws(StatusError) -> WritePlan {
@@ -94,7 +94,7 @@ extension ResourceStore {
         return (found, read.view.revision)
     }
 
-    /// The first refusal ends the work.
+    /// Deletes the objects concurrently. After the first error it starts no more deletions, and returns that error.
     private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> StatusError? {
         await withTaskGroup(of: StatusError?.self) { group in
             var rest = calls[...]

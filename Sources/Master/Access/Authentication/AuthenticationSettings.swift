@@ -23,7 +23,7 @@ package struct AuthenticationSettings: Sendable {
     package typealias Problem = SettingsProblem
 
     package var issuers: [IssuerRules] = []
-    /// nil: the file does not contain it, and the flag decides.
+    /// The settings for anonymous requests; nil if the file has none, and the flag decides.
     package var anonymous: AnonymousAccess?
 
     package init() {}
@@ -80,7 +80,7 @@ package struct OpenIDFlags: Sendable {
     package var usernamePrefix = ""
     package var groupsClaim = ""
     package var groupsPrefix = ""
-    /// `key=value`.
+    /// The claims that tokens must have, as `key=value`.
     package var requiredClaims: [String] = []
     /// The CA certificates in PEM; empty means the system's trust store.
     package var authority = ""

@@ -41,7 +41,8 @@ struct PodCertificateRequestKind: StoredKind {
         if bytes > Metadata.annotationBytesMax { issues.tooLong(path, bytesMax: Metadata.annotationBytesMax) }
     }
 
-    /// Either a PKCS#10 request, or a key with a signature of the pod's uid, as older kubelets send it.
+    /// Checks the proof of possession: a PKCS#10 request or, from older kubelets, a key with a signature of the pod's
+    /// uid.
     private func proof(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let fields = ["stubPKCS10Request", "pkixPublicKey", "proofOfPossession"]
         let given = fields.map { Base64.bytes(spec[text: $0]) ?? [] }
@@ -105,7 +106,7 @@ struct PodCertificateRequestKind: StoredKind {
 struct PodCertificateAnswer {
     let new: JSON
     let old: JSON
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     let now: Double
     private static let verdicts = ["Issued", "Denied", "Failed"]
     private static let chain: FieldPath = "status.certificateChain"

@@ -28,7 +28,7 @@ struct SchemaCheck {
     private struct Context {
         var isRoot = false
         var isInsideMetadata = false
-        /// The reason why a default is forbidden here; nil: it is allowed.
+        /// The reason why a default is forbidden here; nil if it is allowed.
         var forbidsDefault: String?
     }
 
@@ -203,7 +203,7 @@ extension SchemaCheck {
         "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"
     ]
 
-    /// Checks the texts of validation rules; the expressions are compiled later.
+    /// Checks the string fields of validation rules; the expressions are compiled later.
     private mutating func rules(_ tree: JSON, _ path: FieldPath) {
         for (index, rule) in (tree["x-kubernetes-validations"]?.elements ?? []).enumerated() {
             let path = path["x-kubernetes-validations"][index]

@@ -7,7 +7,7 @@ struct VolumeValidation {
     /// The pod's metadata; nil for a template.
     var pod: JSON?
 
-    /// In the order in which upstream looks for them.
+    /// The volume sources, in the order in which upstream checks them.
     private static let sources = [
         "emptyDir", "hostPath", "gitRepo", "gcePersistentDisk", "awsElasticBlockStore", "secret", "nfs", "iscsi",
         "glusterfs", "flocker", "persistentVolumeClaim", "rbd", "cinder", "cephfs", "quobyte", "downwardAPI", "fc",
@@ -165,7 +165,7 @@ extension VolumeValidation {
         issues.invalid(path, .int(bits), "must be a number between 0 and 0777 (octal), both inclusive")
     }
 
-    /// Where in the volume the file lies.
+    /// Checks the path of a file inside a volume.
     static func relative(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "path", at: path)
         issues.notReserved(path["path"], item[text: "path"])

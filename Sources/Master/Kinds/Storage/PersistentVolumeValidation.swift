@@ -6,10 +6,10 @@ import Objects
 struct PersistentVolumeValidation {
     /// The volume's name: long names do not fit some drivers.
     var name: String
-    /// A spec inside a VolumeAttachment: only what a driver needs to attach.
+    /// Whether the spec is inside a VolumeAttachment, where it has only the fields that a driver needs to attach.
     var isInline: Bool
 
-    /// In the order in which upstream looks for them.
+    /// The volume sources, in the order in which upstream checks them.
     private static let sources = [
         "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "glusterfs", "flocker", "nfs", "rbd", "quobyte",
         "cephfs", "iscsi", "cinder", "fc", "flexVolume", "azureFile", "vsphereVolume", "photonPersistentDisk",

@@ -3,7 +3,7 @@
 import API
 
 enum AddressRules {
-    /// Kubernetes' messages for a text that is no address; none for a good one.
+    /// Kubernetes' error messages for an IP address; empty if it is valid.
     static func problems(_ text: String) -> [String] {
         guard let address = IPAddress(text) else {
             return [IPAddress(withoutLeadingZeros(text)) == nil ? Names.addressText : "must not have leading 0s"]
@@ -64,10 +64,10 @@ enum AddressRules {
         }
     }
 
-    /// `::ffff:1.2.3.4`
+    /// Whether `text` is an IPv4-mapped address such as `::ffff:1.2.3.4`.
     private static func isMapped(_ text: String, _ address: IPAddress) -> Bool { address.isV4 && text.contains(":") }
 
-    /// `::ffff:1.2.3.0/120`
+    /// Whether `text` is an IPv4-mapped range such as `::ffff:1.2.3.0/120`.
     private static func isMappedRange(_ text: String) -> Bool {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(parts[0]) else { return false }

@@ -31,7 +31,7 @@ final class ValueEncryption: Sendable {
     }
     let file: String
     private let isReread: Bool
-    /// By a flag.
+    /// Whether a flag named the configuration file.
     private let isGiven: Bool
     private let master: String
     private let replica: Replica
@@ -40,14 +40,14 @@ final class ValueEncryption: Sendable {
     private let state: Mutex<State>
     let store: EncryptedStore
 
-    /// The file that applies to a master; nil: it encrypts nothing.
+    /// The file that applies to a master; nil if it encrypts nothing.
     static func file(_ configuration: MasterConfiguration) -> String? {
         if let file = configuration.encryption.file { return file }
         let own = KeyFile.path(configuration.identityDirectory)
         return PrivateFile.exists(own) ? own : nil
     }
 
-    /// nil without a configuration.
+    /// Returns nil if the master has no encryption configuration.
     init?(
         _ settings: MasterConfiguration, _ replica: Replica, group: any EventLoopGroup, logger: Logger
     ) throws(MasterError) {
@@ -127,7 +127,8 @@ final class ValueEncryption: Sendable {
 
     // MARK: - Life
 
-    /// To be called when the replica has its state, and before requests are taken.
+    /// Starts the KMS plugins and the periodic checks. Call it once the replica has its state, before requests are
+    /// served.
     func start() async {
         let (configuration, plugins) = state.withLock { ($0.configuration, $0.plugins) }
         for plugin in plugins { await plugin.start() }
@@ -161,7 +162,7 @@ final class ValueEncryption: Sendable {
                 + (file == nil ? ", then restart this master" : ""))
     }
 
-    /// `fence`: this master leads; nil: it does not.
+    /// Sets the term in which this master leads; nil if it does not lead.
     func lead(_ fence: Term?) {
         state.withLock { state in
             state.fence = fence

@@ -5,7 +5,7 @@ import Crypto
 import FoundationEssentials
 import _CryptoExtras
 
-/// Why a value cannot be encrypted or decrypted; never contains a part of it.
+/// The reason why a value cannot be encrypted or decrypted. It never contains any of the value.
 package struct EncryptionError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
@@ -79,7 +79,7 @@ package enum ValueCipher: Sendable {
         return text
     }
 
-    /// From the system's generator.
+    /// Random bytes from the system's generator.
     package static func random(_ count: Int) -> [UInt8] {
         SymmetricKey(size: SymmetricKeySize(bitCount: 8 * count)).withUnsafeBytes { Array($0) }
     }

@@ -7,7 +7,7 @@ import Tracing
 
 package final class WriteTimes: Sendable {
     package struct Marks: Sendable {
-        /// Of the last attempt, in seconds since 1970.
+        /// The time at which the last attempt was proposed, in seconds since 1970.
         package var proposed: Double?
         package var committed: Double?
         package var revision = Revision.zero
@@ -17,9 +17,9 @@ package final class WriteTimes: Sendable {
         package var consultedNanoseconds: Int64 = 0
     }
 
-    /// Seconds since 1970.
+    /// The time at which the request began, in seconds since 1970.
     package let began = Timestamp.nowSeconds()
-    /// The client's trace continues with this span; nil: the client sent no context, or requests are not traced.
+    /// The client's trace continues with this span; nil if the client sent no context, or requests are not traced.
     package let context: TraceContext?
     private let state = Mutex(Marks())
 

@@ -15,7 +15,7 @@ package struct DeviceID: Sendable, Hashable {
 package struct PodDeviceClaim: Sendable, Hashable {
     /// `namespace/name`; nil as long as the claim is not made from its template.
     package var key: String?
-    /// Made for the pod and living with it.
+    /// Whether the claim was created for the pod and is deleted with it.
     package var isOwn: Bool
 
     static func all(of tree: JSON) -> [PodDeviceClaim] {
@@ -42,13 +42,13 @@ struct DeviceWish: Sendable {
     var name: String
     var className: String
     var selectors: [String]
-    /// nil: all devices that match.
+    /// The number of devices; nil for all devices that match.
     var count: Int?
-    /// Devices that others use are allowed, and stay free for others.
+    /// Whether this is admin access, which may use devices that others use and leaves them free for others.
     var isAdmin: Bool
     var tolerations: [JSON]
     var tolerated: [Toleration]
-    /// Amounts of a device's capacity.
+    /// The requested amounts of a device's capacity.
     var amounts: [String: Quantity]
 
     init(_ tree: JSON, name: String) {
@@ -67,7 +67,7 @@ struct DeviceWish: Sendable {
 struct DeviceRequest: Sendable {
     var name: String
     var alternatives: [DeviceWish]
-    /// Written as a list of alternatives, of which earlier ones are better.
+    /// Whether the request is a list of alternatives, in order of preference.
     var isList: Bool
 
     init(_ tree: JSON) {
@@ -84,7 +84,7 @@ struct DeviceRequest: Sendable {
 
 /// Devices of some requests share the value of an attribute, or each has another one.
 struct DeviceConstraint: Sendable {
-    /// Empty: all requests of the claim.
+    /// The requests that the constraint applies to; empty for all requests of the claim.
     var requests: Set<String>
     var attribute: String
     var isDistinct: Bool
@@ -95,7 +95,7 @@ struct DeviceConstraint: Sendable {
         attribute = (tree["matchAttribute"] ?? tree["distinctAttribute"])?.string ?? ""
     }
 
-    /// `name`: `request`, or `request/alternative`.
+    /// Whether the constraint applies to a request. `name` is `request` or `request/alternative`.
     func concerns(_ name: String) -> Bool {
         requests.isEmpty || requests.contains(name)
             || requests.contains(String(name.prefix { $0 != "/" }))
@@ -107,15 +107,15 @@ package struct DeviceAllocation: Sendable {
     struct Device: Sendable {
         var id: DeviceID
         var isAdmin: Bool
-        /// Other claims may have a part of the device too.
+        /// Whether other claims may have a share of the device too.
         var isShared: Bool
         var amounts: [String: Quantity]
     }
 
     var devices: [Device]
-    /// The nodes that reach them; nil: all.
+    /// The nodes that can reach the devices; nil for all nodes.
     var places: [NodeTerm]?
-    /// Drivers must prepare some of them before a pod is bound.
+    /// Whether drivers must prepare some of the devices before a pod is bound.
     var needsTime = false
 
     init(_ tree: JSON) {

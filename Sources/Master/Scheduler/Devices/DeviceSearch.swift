@@ -31,7 +31,7 @@ struct DeviceSearch {
         /// Selectors of the class, then those of the request.
         var selectors: [(place: String, selector: DeviceSelector)]
         var count: Int
-        /// For a request for all devices: these.
+        /// The devices to allocate, if the request asks for all matching devices.
         var all: [SchedulingDevice]?
     }
 
@@ -46,7 +46,7 @@ struct DeviceSearch {
     private var pools: [PoolID: DevicePool] = [:]
     private var choices: [[DeviceChoice]]
     private var groups: [[DeviceGroup]]
-    /// Devices chosen so far, by the places of the claims.
+    /// The devices chosen so far, each with the indexes of its claims.
     private var taken: [DeviceID: [Int]] = [:]
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var counters = CounterBook()
@@ -179,7 +179,8 @@ extension DeviceSearch {
         return isTooMany ? .tooMany : .none
     }
 
-    /// Chooses the rest of a request's devices, `from` this candidate on, and serves what comes after it.
+    /// Chooses the remaining devices of a request, starting at candidate `from`, and then serves the following
+    /// requests.
     private mutating func choose(
         _ plan: Plan, _ claim: Int, _ request: Int, already: Int, from: Int
     ) throws(DeviceProblem) -> Outcome {

@@ -35,9 +35,9 @@ struct PodProfile: Sendable, Hashable {
 
 /// Equivalent pods, and the nodes that they are on.
 struct PodGroup: Sendable {
-    /// Any of them.
+    /// Any one of the group's pods.
     var sample: SchedulingPod
-    /// How many, by slot of the node.
+    /// The number of the group's pods, by node slot.
     var places: [Int: Int] = [:]
 }
 
@@ -83,7 +83,7 @@ struct PodGroups: Sendable {
         for i in concerned { if let group = groups[i] { body(group) } }
     }
 
-    /// Walks over the groups in some namespaces, nil: in all.
+    /// Calls `body` for the groups in the given namespaces, or in all if that is nil.
     func each(in namespaces: Set<String>?, _ body: (PodGroup) -> Void) {
         guard let namespaces else {
             for case let group? in groups { body(group) }

@@ -4,24 +4,25 @@
 
 /// All nodes, and the node of each pod.
 package struct Snapshot: Sendable {
-    /// By slot. A slot never moves; one that is free, or whose node is not known (yet), is not in `order`.
+    /// The nodes by slot. A node never changes its slot. Slots that are free, or whose node is not known yet, are not
+    /// in `order`.
     package private(set) var slots: [NodeState] = []
-    /// The same slots as plain numbers.
+    /// The resources of each slot, as plain numbers.
     private(set) var rooms: [NodeRoom] = []
     /// Slots of the known nodes by name, so that equal clusters give equal decisions.
     private(set) var order: [Int] = []
     package var namespaceLabels: [String: [String: String]] = [:]
     package var book = VolumeBook()
     package var devices = DeviceBook()
-    /// By the node's name.
+    /// The slot of each node, by name.
     private var index: [String: Int] = [:]
     private var free: [Int] = []
-    /// By key of the pod: the slot.
+    /// The slot of each pod, by pod key.
     private var places: [String: Int] = [:]
     private(set) var groups = PodGroups()
-    /// By the uid of a controller and the slot: its living pods.
+    /// The number of a controller's living pods, by the controller's uid and the slot.
     private(set) var siblings: [String: [Int: Int64]] = [:]
-    /// By the name of an image and the slot: its bytes.
+    /// The size of an image in bytes, by the image's name and the slot.
     private(set) var images: [String: [Int: Int64]] = [:]
     private var priorities: [Int64: Int] = [:]
     private var zones: [String: Int] = [:]
@@ -36,8 +37,7 @@ package struct Snapshot: Sendable {
     /// Whether any node has a pod of lower priority.
     func hasPods(below priority: Int64) -> Bool { priorities.keys.contains { $0 < priority } }
 
-    /// Adds a node or takes its new state; returns the state before, and whether something changed that scheduling
-    /// looks at.
+    /// Adds or updates a node. Returns its previous state, and whether anything that matters for scheduling changed.
     @discardableResult
     package mutating func set(_ view: SchedulingNode) -> (old: SchedulingNode?, isChanged: Bool) {
         let i = index[view.name] ?? allocate(view.name)
@@ -109,7 +109,7 @@ package struct Snapshot: Sendable {
 
 // Bookkeeping.
 extension Snapshot {
-    /// Where a name stands, or would stand, in `order`.
+    /// The index that a node name has, or would have, in `order`.
     private func position(of name: String) -> Int {
         var low = 0
         var high = order.count

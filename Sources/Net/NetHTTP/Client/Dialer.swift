@@ -12,7 +12,7 @@ struct DialKey: Hashable, Sendable {
     let tls: ClientTLS?
     /// Offer HTTP/1.1 only.
     let http1Only: Bool
-    /// Requests that come after a new identity take connections that show it.
+    /// The generation of the client's TLS identity, so that requests after a change use connections with the new one.
     private let identity: Int
 
     init(endpoint: HTTPEndpoint, tls: ClientTLS?, http1Only: Bool) {
@@ -87,7 +87,8 @@ struct Dialer: Sendable {
         return bootstrap.connect(host: host, port: port)
     }
 
-    /// With a relay: TLS to it, if it has any, and the tunnel first; the rest of the pipeline follows inside.
+    /// Sets up a new channel. With a relay, TLS to the relay (if any) and the tunnel come first, and the rest of the
+    /// pipeline runs inside the tunnel.
     private func prepare(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
@@ -167,7 +168,7 @@ private func errnoCode(of error: any Error) -> Int32? {
     return (cause as? IOError)?.errnoCode
 }
 
-/// Waits for a TLS handshake of the client and installs what comes behind it. A failure fails the whole dial.
+/// Waits for the client's TLS handshake and then installs the rest of the pipeline. A failure fails the whole dial.
 private final class ClientNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let handshake: EventLoopPromise<Void>

@@ -8,7 +8,7 @@ package final class HTTP1ClientConnection: ClientConnection {
     let channel: any Channel
     private let handler: NIOLoopBound<HTTP1ClientHandler>
 
-    /// On the channel's event loop.
+    /// Must be called on the channel's event loop.
     package init(
         channel: any Channel, owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration
     ) throws {
@@ -117,7 +117,8 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
         return context.writeAndFlush(wrapOutboundOut(piece.map { .body(.byteBuffer($0)) } ?? .end(nil)))
     }
 
-    /// The server waits for the rest of a body that does not come: only the end of the connection tells it.
+    /// Closes the connection after an upload failed. That is the only way to tell the server that the rest of the body
+    /// will not come.
     private func uploadBroke(_ call: ClientCall) {
         if self.call === call { context?.close(promise: nil) }
     }

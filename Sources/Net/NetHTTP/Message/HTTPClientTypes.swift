@@ -49,13 +49,13 @@ package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
 
 /// Settings of an `HTTPClient`.
 package struct HTTPClientConfiguration: Sendable {
-    /// nil: `https` URLs are refused unless the request brings its own.
+    /// The default TLS settings. If nil, `https` URLs are refused unless the request has its own.
     package var tls: ClientTLS?
     /// Called for each request that has no `Authorization` header; nil sends none.
     package var bearerToken: (@Sendable () -> String?)?
     package var userAgent = "tern"
     package var connectTimeout: TimeAmount = .seconds(5)
-    /// Time until the response head when the request names none.
+    /// The time limit for the response head, unless the request has its own.
     package var responseTimeout: TimeAmount = .seconds(60)
     /// HTTP/2 PING interval while streams are open, and how long the answer may take: a dead peer is detected in
     /// their sum.
@@ -64,10 +64,10 @@ package struct HTTPClientConfiguration: Sendable {
     /// An unused connection is closed after this.
     package var idleTimeout: TimeAmount = .seconds(90)
     package var connectionsPerHostMax = 64
-    /// Calls that wait for a connection of one host.
+    /// The limit on the calls that wait for a connection to one host.
     package var waitersPerHostMax = 4096
     package var streamsPerConnectionMax = 256
-    /// Body bytes of one response that wait for their reader before reading stops.
+    /// The limit on the body bytes of one response that wait for their reader. Above it, reading stops.
     package var bodyBufferBytesMax = 256 << 10
     package var responseBytesMax = 64 << 20
     package var headerBytesMax = 1 << 20
@@ -99,7 +99,7 @@ package struct HTTPEndpoint: Sendable, Hashable {
         return (via?.host ?? host, via?.port ?? port)
     }
 
-    /// The HTTP proxy on the way, as `host:port`; nil: there is none.
+    /// The HTTP proxy in use, as `host:port`; nil if there is none.
     package var proxy: String? {
         guard let relay = via?.relay, relay.tls == nil else { return nil }
         return HTTPRoute(host: relay.host, port: relay.port).authority
@@ -180,7 +180,7 @@ package struct HTTPClientRequest: Sendable {
         self.timeout = timeout
     }
 
-    /// From an absolute URL; throws when it is none.
+    /// A request for an absolute URL. Throws if `url` is not one.
     package init(
         method: String = "GET", url: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer(),
         timeout: TimeAmount? = nil
@@ -195,7 +195,7 @@ package struct HTTPClientResponse: Sendable {
     package var status: Int
     package var headers: HTTPHeaders
     package var body: ByteBuffer
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
 
     package func header(_ name: String) -> String? { headers.first(name: name) }
@@ -205,7 +205,7 @@ package struct HTTPClientResponse: Sendable {
 package struct HTTPClientStream: Sendable {
     package var status: Int
     package var headers: HTTPHeaders
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
     /// Chunks as they arrive; the server is not read while no task takes them. Dropping or cancelling it ends the
     /// request.

@@ -20,7 +20,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
     private let idleTimeout: TimeAmount
     private let writeTimeout: TimeAmount
     private var streams: [ObjectIdentifier: HTTP2ServerStreamHandler] = [:]
-    /// Runs while streams are open.
+    /// The timer that runs while streams are open.
     private var sweep: PhaseTimer?
     private var isStopping = false
     /// The client has seen GOAWAY: it opens no more streams.
@@ -41,7 +41,7 @@ final class HTTP2ServerConnectionHandler: ChannelInboundHandler {
         // The first request must come soon, as over HTTP/1.1.
         timer?.start(min(idleTimeout, connection.shared.configuration.headerTimeout))
         sweep = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.endStalled() }
-        // The server was told to stop while this connection was made.
+        // The server began to stop while this connection was being set up.
         if connection.shared.stopping.isSet {
             context.eventLoop.assumeIsolated().execute { [weak self] in self?.stop() }
         }

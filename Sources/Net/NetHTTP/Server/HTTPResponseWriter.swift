@@ -23,7 +23,7 @@ package final class HTTPResponseWriter: Sendable {
     private let pending = Atomic<Int>(0)
     private let webSocketKey: String?
 
-    /// Called on the event loop. `webSocketKey` is set when the request asks for a WebSocket and may have one.
+    /// Must be called on the event loop. `webSocketKey` is set if the request is a valid WebSocket handshake.
     init(eventLoop: any EventLoop, sink: any ResponseSink, highWatermark: Int, webSocketKey: String?) {
         self.webSocketKey = webSocketKey
         self.eventLoop = eventLoop
@@ -43,7 +43,7 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.head(status: status, headers: headers), bytes: 0)
     }
 
-    /// More of a streamed answer; flushed once per event-loop tick.
+    /// Appends to a streamed response. Writes are flushed once per event-loop tick.
     package func write(_ bytes: ByteBuffer) {
         guard bytes.readableBytes > 0 else { return }
         enqueue(.data(bytes), bytes: bytes.readableBytes)
@@ -82,7 +82,7 @@ package final class HTTPResponseWriter: Sendable {
     /// Whether the answer is complete or the client gone: nothing more can be sent.
     package var isFinished: Bool { state.withLock { $0.isFinished } }
 
-    /// The status of the answer; nil: no head was sent.
+    /// The status of the answer; nil if no head was sent.
     package var status: Int? { state.withLock { $0.status } }
 
     /// Calls `f` exactly once: when the client has taken the whole answer, or is gone.

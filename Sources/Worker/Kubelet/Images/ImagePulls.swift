@@ -8,11 +8,11 @@ import System
 
 /// The end of a pull that succeeded.
 struct PulledImage: Sendable {
-    /// As the runtime names it.
+    /// The image's reference as the runtime reports it.
     var reference: String
-    /// With which the registry gave it; nil: without any.
+    /// The credentials that the pull used; nil if it was anonymous.
     var login: RegistryLogin?
-    /// Without the time in which it waited for others.
+    /// The duration of the pull, without the time that it waited for other pulls.
     var took: Nanoseconds
 }
 
@@ -26,7 +26,7 @@ final class ImagePulls: Sendable {
     }
 
     private let runtime: any ContainerRuntime
-    /// nil: any number of pulls at a time.
+    /// Limits the concurrent pulls; nil for no limit.
     private let places: Places?
     private let running = Mutex<[Key: Pull]>([:])
 
@@ -35,8 +35,8 @@ final class ImagePulls: Sendable {
         places = pullsMax.map(Places.init)
     }
 
-    /// nil when the caller was cancelled. `record` runs the pull and writes down what it brings: once, for all callers
-    /// that share it, and also when none of them waits any more.
+    /// Pulls an image, sharing the pull with other callers; nil if the caller was cancelled. `record` runs the pull and
+    /// stores its result. It is called once for all callers, even if none of them is still waiting.
     func pull(
         _ image: String, _ logins: [RegistryLogin], _ sandbox: SandboxConfig,
         record: @escaping @Sendable (_ pull: @Sendable () async -> Outcome) async -> Outcome
@@ -56,7 +56,7 @@ final class ImagePulls: Sendable {
         return await Self.wait(for: task)
     }
 
-    /// Tries one pair of credentials after the other; the last refusal stands when none is good.
+    /// Tries each set of credentials in order. If none works, the last error is the result.
     private func carryOut(_ key: Key, _ sandbox: SandboxConfig) async -> Outcome {
         let began = Clock.steady()
         var attempts: [RegistryLogin?] = key.logins

@@ -3,7 +3,7 @@ import Glibc
 import System
 
 package struct DirectoryUsage: Sendable, Equatable {
-    /// Files with several names of which each is known; further ones count once for each name.
+    /// The limit on the hard-linked files that are remembered. Further ones count once for each name.
     private static let linkedMax = 1 << 20
 
     package var bytes: Int64 = 0
@@ -14,7 +14,7 @@ package struct DirectoryUsage: Sendable, Equatable {
         try measure(try TenantDirectory(path))
     }
 
-    /// Files that vanish meanwhile are no failure: containers continue working.
+    /// Measures a directory. Files that vanish meanwhile are ignored, because containers keep running.
     package static func measure(_ directory: TenantDirectory) throws(FileError) -> DirectoryUsage {
         guard let root = directory.status else { throw FileError("stat", directory.path) }
         var usage = DirectoryUsage()

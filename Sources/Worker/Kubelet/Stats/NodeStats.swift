@@ -33,12 +33,12 @@ package struct InterfaceUsage: Sendable, Equatable {
 package struct ContainerUsage: Sendable {
     package var name: String
     package var id: String
-    /// Its group's path; empty for one without.
+    /// The path of the container's cgroup; empty if it has none.
     package var groupPath = ""
     package var image = ""
     package var startedAt: Nanoseconds = 0
     package var group = GroupUsage()
-    /// Billionths of a core, over the last seconds.
+    /// The recent CPU usage in billionths of a core.
     package var cpuRate: Int64?
     /// The writable layer.
     package var rootBytes: Int64?
@@ -106,7 +106,7 @@ package struct FileSystemUsage: Sendable, Equatable {
 }
 
 package struct NodeStats: Sendable {
-    /// By the wall clock.
+    /// The wall-clock time of the measurement.
     package var at: Nanoseconds = 0
     package var facts = MachineFacts()
     package var cpuNanoseconds: Int64 = 0
@@ -115,7 +115,7 @@ package struct NodeStats: Sendable {
     package var swapFreeBytes: Int64 = 0
     package var group = GroupUsage()
     package var interfaces: [InterfaceUsage] = []
-    /// Groups of classes, by path.
+    /// The usage of the QoS classes' cgroups, by path.
     package var classes: [(path: String, usage: GroupUsage)] = []
     /// The group of all pods, named `pods`, and the worker's own, named `kubelet`.
     package var systemContainers: [ContainerUsage] = []

@@ -37,7 +37,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Again after a failure; what is in place costs nothing.
+    /// Updates the CPU shares of the QoS cgroups. It retries after a failure, and costs nothing if they are up to date.
     private func shareCPU() async {
         guard let burstable = await loop.ask({ $0.knowsWhatRuns ? $0.burstableMilliCPU : nil }) ?? nil else { return }
         await executor.shareCPU(burstable: burstable)
@@ -66,7 +66,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Removes every image that may go, whatever room there is; false when there was none.
+    /// Removes all unused images, regardless of free space. Returns whether it removed any.
     func removeUnusedImages() async -> Bool {
         do throws(RuntimeError) { return try await removeImages { true } } catch {
             logger.warning("images are not collected", metadata: ["error": "\(error)"])
@@ -74,7 +74,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// Removes unused images for as long as more room is needed; false when there was none.
+    /// Removes unused images for as long as more space is needed. Returns whether it removed any.
     private func removeImages(while needsRoom: () -> Bool) async throws(RuntimeError) -> Bool {
         var isAnyGone = false
         try await executor.images.collect { remove throws(RuntimeError) in
@@ -87,7 +87,7 @@ package final class Housekeeping: Sendable {
         return isAnyGone
     }
 
-    /// Images that containers were made of, and those that volumes of living pods show.
+    /// The images that containers were created from, and those that living pods use as volumes.
     private func usedImages() async throws(RuntimeError) -> Set<String> {
         var used = Set(try await executor.runtime.containers().map(\.imageReference))
         let shown = await loop.ask { pods in

@@ -14,7 +14,8 @@ package struct ChainPlace: Hashable, Sendable {
         (self.family, self.table, self.chain) = (family, table, chain)
     }
 
-    /// Numbers of `linux/netfilter.h`, whose other half contradicts the C library's headers.
+    /// The nftables name of a family number in `linux/netfilter.h`, a header that conflicts with those of the C
+    /// library.
     static func family(_ number: UInt8) -> String? {
         [1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"][number]
     }
@@ -30,7 +31,7 @@ package struct TraceStep: Hashable, Sendable {
         (self.packet, self.place, self.isDrop) = (packet, place, isDrop)
     }
 
-    /// Nil for another message.
+    /// Parses a netlink message; nil unless it is an nftables trace.
     init?(_ message: ArraySlice<UInt8>) {
         let header = MemoryLayout<nlmsghdr>.size
         let payload = Array(message.dropFirst(header))
@@ -53,11 +54,12 @@ package struct TraceStep: Hashable, Sendable {
 }
 
 package final class RuleTrace {
-    /// Rules work while the packet is sent; a machine under load may need longer.
+    /// How long to wait for a trace. Rules run while the packet is sent, but a loaded machine may need longer.
     private static let waitMilliseconds: Int32 = 200
-    /// Traces of others may never end.
+    /// The time limit for following traces, since those of other programs may never end.
     private static let followMax: Duration = .seconds(3)
-    /// For some thousand steps. The kernel takes it only while steps wait.
+    /// The size of the receive buffer, enough for a few thousand steps. The kernel uses the memory only while steps are
+    /// queued.
     private static let roomBytes: Int32 = 8 << 20
     private let descriptor: Int32
 

@@ -15,10 +15,10 @@ package struct KubeletConfiguration: Sendable {
     package var rootDirectory = "/var/lib/kubelet"
     package var podLogsDirectory = "/var/log/pods"
     package var containerLogsDirectory = "/var/log/containers"
-    /// Shown to administrators under `/logs/`.
+    /// The directory that administrators can read under `/logs/`.
     package var systemLogsDirectory = "/var/log"
     package var runtimeEndpoint = "unix:///run/containerd/containerd.sock"
-    /// Why pods have no network; nil: they have one.
+    /// The reason why pods have no network; nil if they have one.
     package var networkProblem: @Sendable () -> String? = { nil }
     /// The CNI configuration that the worker writes. The file is absent if pods use another network.
     package var networkFile: String?
@@ -33,34 +33,34 @@ package struct KubeletConfiguration: Sendable {
     /// Pods' groups are in `<cgroupRoot>/kubepods`.
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
-    /// The cgroup driver, for a runtime that does not say; nil: unknown.
+    /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package var groupDriver: GroupDriver?
-    /// systemd runs this machine.
+    /// Whether systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
     package var systemd = SystemdUnits()
-    /// When a container has too little memory, the kernel ends one of its processes instead of all.
+    /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Labels beside `kubernetes.io/{hostname,os,arch}`, which the node gets where it lacks them.
     package var labels: [String: String] = [:]
-    /// `key=value:Effect` split up; set when the node is created.
+    /// The taints that the Node gets when it is created.
     package var taints: [(key: String, value: String, effect: String)] = []
-    /// CPUs that no container gets for itself; nil: containers of all pods share all CPUs.
+    /// The CPUs that are never assigned exclusively; nil if containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
     /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
     package var topology = TopologySettings()
     package var swapBehavior = SwapBehavior.noSwap
     package var registersNode = true
-    /// How pods end when the machine shuts down; nil: with it.
+    /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package var shutdown: ShutdownPlan?
     package var logind = Logind()
     package var limits = NodeLimits()
     package var cloud = CloudPlace()
-    /// Processes and threads that one pod may have; 0: any number.
+    /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
     /// Containers that name no seccomp profile get the runtime's.
     package var hasSeccompDefault = false
     package var version = ProgramBuild.version
-    /// The commit that this program reports; nil: unknown.
+    /// The commit that this program reports; nil if it is unknown.
     package var build: ProgramBuild?
     package var leaseSeconds: Int64 = 8
     package var leaseRenewEvery: Nanoseconds = .seconds(2)
@@ -70,28 +70,28 @@ package struct KubeletConfiguration: Sendable {
     package var housekeepingEvery: Nanoseconds = .seconds(10)
     /// User and group ids for pods with user namespaces of their own.
     package var userIDs = UserRanges.everything
-    /// Images that are pulled at a time; nil: any number.
+    /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
-    /// Shares of a disk that must stay free, and memory: below it pods are evicted.
+    /// The free memory and disk space below which pods are evicted.
     package var evictionThresholds = EvictionThresholds()
     package var sandboxImage = ""
-    /// Programs in `credentialPluginDirectory` that know who may pull which image.
+    /// The plugins in `credentialPluginDirectory` that provide credentials for image pulls.
     package var credentialPlugins: [CredentialPluginSettings] = []
     package var credentialPluginDirectory = ""
     package var programs = ProgramRunner.none
-    /// A folder with manifests of static pods, or one manifest; nil: none.
+    /// A directory with manifests of static pods, or a single manifest, if any.
     package var staticPodDirectory: String?
     /// The logs of this process, whose parts are shown as pods.
     package var ownLogs: ComponentLogs?
-    /// Answers with manifests of static pods; nil: none.
+    /// A URL that serves manifests of static pods, if any.
     package var staticPodURL: String?
     package var listenHost = "0.0.0.0"
     package var port = 10250
-    /// Of 127.0.0.1, for programs of this machine that ask for the kubelet's health; nil: none.
+    /// The port on 127.0.0.1 that serves the kubelet's health to local programs; nil disables it.
     package var healthPort: Int?
-    /// nil: no server.
+    /// The TLS settings of the kubelet's server; nil disables the server.
     package var serverTLS: ServerTLS?
-    /// Gets a span of every step of a pod's start; nil: none.
+    /// Receives a span for every step of a pod's start; nil disables tracing.
     package var tracer: Tracer?
     var streamingIdleSeconds: Int64 = 4 * 3600
 
@@ -108,7 +108,7 @@ extension KubeletConfiguration {
         Set([staticPodDirectory.map { _ in .file }, staticPodURL.map { _ in .http }].compactMap(\.self))
     }
 
-    /// nil: the kubelet makes no groups.
+    /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups.
     package var driverFinding: DriverFinding? {
         makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
     }

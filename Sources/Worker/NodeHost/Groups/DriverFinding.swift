@@ -15,7 +15,7 @@ package struct DriverFinding: Sendable {
     private let hasSystemd: Bool
     package private(set) var driver: GroupDriver?
     private var askedAt: Nanoseconds?
-    /// Neither the runtime nor the operator has named the driver.
+    /// Whether the driver is a guess, because neither the runtime nor the operator has named it.
     private var isGuess = false
     private var refusal: (text: String, at: Nanoseconds)?
 
@@ -47,7 +47,7 @@ package struct DriverFinding: Sendable {
         askedAt = nil
     }
 
-    /// Why no pod can start; nil when there is no reason.
+    /// The reason why no pod can start; nil if pods can start.
     package func problem(now: Nanoseconds) -> String? {
         if let refusal, now &- refusal.at < Self.refusalCounts {
             return isGuess

@@ -4,14 +4,14 @@ import API
 
 /// One line of a container's log file.
 package struct LogLine: Sendable, Equatable {
-    /// CRI-O writes UTC as `+00:00`; here it is `Z`, as with the other runtimes.
+    /// The line's timestamp. CRI-O's `+00:00` is replaced by `Z`, as the other runtimes write it.
     package var time: String
     package var stream: String
     package var isPartial: Bool
-    /// With its newline unless it is a part.
+    /// The line's content, with its newline unless the line is partial.
     package var bytes: [UInt8]
 
-    /// nil for bytes that are no such line.
+    /// Parses a line in the CRI or Docker log format; nil if it is malformed.
     package init?(_ raw: ArraySlice<UInt8>) {
         guard let line = raw.first == UInt8(ascii: "{") ? Self.docker(raw) : Self.plain(raw) else { return nil }
         self = line

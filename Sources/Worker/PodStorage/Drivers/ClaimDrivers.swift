@@ -11,20 +11,20 @@ import Synchronization
 import System
 
 package final class ClaimDrivers: Sendable {
-    /// As long as upstream waits.
+    /// The timeout of a call to a driver, as in upstream.
     private static let timeout = TimeAmount.seconds(45)
     private static let goneAfter: Nanoseconds = .seconds(30)
 
     private struct Driver {
         var channel: GRPCChannel
         var package: String
-        /// On which it registered.
+        /// The socket on which the driver registered.
         var socket: String
     }
     private struct State {
-        /// Several sockets may register one driver while it is replaced; the last one counts.
+        /// The registrations by driver. There may be several while a driver is replaced; the last one counts.
         var drivers: [String: [Driver]] = [:]
-        /// When the devices of a driver go from the API; "": those of all drivers.
+        /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
         var wipes: [String: Nanoseconds] = ["": 0]
     }
 

@@ -30,7 +30,7 @@ package struct PodRecords: Sendable {
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
     }
 
-    /// Everything that was promised, by pod. A record that cannot be read promises nothing: the spec counts.
+    /// The allocated resources of all pods, by uid. An unreadable record is skipped, so that the pod's spec counts.
     package func read() throws(FileError) -> [String: PodAllocation] {
         var found: [String: PodAllocation] = [:]
         for uid in try uids() {
@@ -48,7 +48,7 @@ package struct PodRecords: Sendable {
         return found
     }
 
-    /// nil also for a damaged record: it must not hide those of other pods.
+    /// A pod's record; nil if it is missing or damaged, so that a damaged one does not hide those of other pods.
     private func tree(_ uid: String) -> JSON? {
         do { return try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax)) } catch { return nil }
     }

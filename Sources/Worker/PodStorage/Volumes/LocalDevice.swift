@@ -8,7 +8,7 @@ import NodeHost
 import System
 
 struct LocalDevice: Sendable {
-    /// Formatting or checking a large disk takes long; its pod waits.
+    /// The time limit for formatting or checking a disk, which takes long on a large one. Its pod waits.
     private static let secondsMax = 24 * 3600
     /// The search for data reads this much at a time, so that a dead disk ends it with a timeout.
     private static let sliceBytes = 64 << 20
@@ -18,13 +18,13 @@ struct LocalDevice: Sendable {
     /// One pod after the other prepares a device.
     private static let turns = Turns()
 
-    /// Without symbolic links.
+    /// The device's path, with symbolic links resolved.
     private let device: String
     private let type: String
     private let options: [String]
     private let programs: ProgramRunner
 
-    /// `spec`: of the PersistentVolume.
+    /// `spec` is that of the PersistentVolume.
     init(_ device: String, spec: JSON, programs: ProgramRunner) {
         self.device = device
         self.programs = programs
@@ -55,7 +55,7 @@ struct LocalDevice: Sendable {
         }
     }
 
-    /// With `-w`, mount fails instead of falling back to read-only.
+    /// Mounts the device. With `access` set to `-w`, mount fails instead of falling back to read-only.
     private func mount(_ path: String, access: String) async throws -> ProgramRunner.Outcome {
         let list = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
         return try await run(["mount", "-t", type] + list + [access, "--", device, path])

@@ -9,7 +9,7 @@ package struct NodeFiles: Sendable {
     package init(dataDirectory: String) { folder = "\(dataDirectory)/pki" }
 
     package var authority: String { "\(folder)/ca.crt" }
-    /// Fingerprints of CAs that the cluster had before: flags and commands of that time still name them.
+    /// The file with the fingerprints of the cluster's former CAs, which older flags and commands still name.
     package var formerAuthorities: String { "\(folder)/ca.former" }
     package var certificate: String { "\(folder)/kubelet.crt" }
     package var key: String { "\(folder)/kubelet.key" }
@@ -73,7 +73,8 @@ package struct NodeFiles: Sendable {
 
 /// When a certificate is to be replaced. No I/O.
 package enum CertificateLife {
-    /// After seven to nine tenths of its life, as upstream; `chance` (0..<1) spreads the nodes.
+    /// The time to renew a certificate: after 70 to 90% of its lifetime, as in upstream. `chance` (0..<1) spreads the
+    /// nodes.
     package static func renewAt(notBefore: Int64, notAfter: Int64, chance: Double) -> Int64 {
         let life = Double(max(0, notAfter &- notBefore))
         return notBefore &+ Int64((life * (0.7 + 0.2 * min(max(chance, 0), 1))).rounded())

@@ -2,7 +2,7 @@
 // are missing, or containerd refuses every container.
 
 package struct HostAbilities: Sendable, Equatable {
-    /// Processes may be made less likely to be killed when memory is short (CAP_SYS_RESOURCE).
+    /// Whether the worker may lower the OOM scores of processes (CAP_SYS_RESOURCE).
     var mayLowerScores = false
     var hasAppArmor = false
     var hasSELinux = false
@@ -17,7 +17,7 @@ package struct HostAbilities: Sendable, Equatable {
         return abilities
     }
 
-    /// From the line `CapEff:` of a process's status.
+    /// Whether the line `CapEff:` of a process's status includes `CAP_SYS_RESOURCE`.
     package static func maySetResources(_ status: String) -> Bool {
         let line = status.split(separator: "\n").first { $0.hasPrefix("CapEff:") }
         let mask = line?.split(whereSeparator: { $0 == ":" || $0 == "\t" || $0 == " " }).last.flatMap {
@@ -26,7 +26,7 @@ package struct HostAbilities: Sendable, Equatable {
         return (mask ?? 0) >> resourceCapability & 1 == 1
     }
 
-    /// Empty when the kernel has no such file.
+    /// The content of a kernel file; empty if it cannot be read.
     private static func text(_ path: String) -> String {
         do throws(FileError) { return try Files.text(path) } catch { return "" }
     }

@@ -34,7 +34,7 @@ package struct AdmissionRule: Sendable {
     private let versions: Set<String>
     private let resources: [(name: Substring, subresource: Substring)]
     private let scope: String
-    /// Empty: objects of every name.
+    /// The object names that the rule matches; empty for all names.
     private let names: Set<String>
 
     package init(_ tree: JSON) {
@@ -71,7 +71,7 @@ package struct MatchCriteria: Sendable {
     private let rules: [AdmissionRule]
     private let excluded: [AdmissionRule]
     private let matchesEquivalent: Bool
-    /// Without rules a binding matches every request, and a webhook matches none.
+    /// Whether an empty list of rules matches every request, as for a binding. For a webhook it matches none.
     private let isForAllWithoutRules: Bool
     private let namespaces: Result<LabelSelector, StatusError>
     private let objects: Result<LabelSelector, StatusError>
@@ -95,7 +95,8 @@ package struct MatchCriteria: Sendable {
         }
     }
 
-    /// Looks at the rules alone; nil: no match. `name` nil: any name.
+    /// Matches a request against the rules, ignoring selectors; nil if it does not match. A nil `name` matches any
+    /// name.
     package func match(_ request: RequestShape, name: String?, _ schema: SchemaTable) -> MatchedKind? {
         if let name, find(excluded, request, name: name, schema) != nil { return nil }
         if rules.isEmpty && isForAllWithoutRules { return Self.kind(of: request.resource, request, schema) }
