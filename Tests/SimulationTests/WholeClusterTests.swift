@@ -26,7 +26,7 @@ import Testing
 
     /// No seed is known in which the law finds these.
     static let unfound = [
-        "newLeaderTrustsOldCaches", "collectorTrustsCache", "unknownOutcomeCountsAsFailure", "jobEndsBeforeItsStart",
+        "newLeaderTrustsOldCaches", "unknownOutcomeCountsAsFailure", "jobEndsBeforeItsStart",
         "statusNeverMatches", "daemonMissesDeletions", "rangeIsReused"
     ]
 
