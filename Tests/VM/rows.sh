@@ -79,7 +79,8 @@ package=$(tern_package)
 kubectl=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 sh Tests/Install/image.sh "$vm/hello.tar"
 IMAGE=registry.k8s.io/pause:3.6 START='["/bin/busybox", "sleep", "2147483647"]' sh Tests/Install/image.sh "$vm/pause.tar"
-trap 'sh Tests/VM/machine.sh remove row' EXIT
+# KEEP=1 leaves the last machine running, for a look at a failure.
+[ -n "${KEEP:-}" ] || trap 'sh Tests/VM/machine.sh remove row' EXIT
 trap 'exit 1' INT TERM
 failed=
 while read -r system feature; do

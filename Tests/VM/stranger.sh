@@ -81,6 +81,7 @@ SETTINGS
       printf '%s\n' '[Service]' 'Type=notify' 'ExecStart=/usr/local/bin/crio' '[Install]' 'WantedBy=multi-user.target' \
         >/etc/systemd/system/crio.service
       systemctl enable --quiet --now crio
+      load /opt/pause.tar "$(crio status config | sed -n 's/^ *pause_image = "\(.*\)"/\1/p')"
       options="--container-runtime-endpoint unix:///run/crio/crio.sock" ;;
     *) fail "no machine is furnished with $1" ;;
   esac

@@ -24,14 +24,14 @@ make_system() { # SYSTEM
 }
 
 fetch_system() { # SUITE FOLDER: the mounts of debootstrap end with it, also when it is killed
-  rm -rf "$2"
+  rm -rf "$2"; mkdir -p "$2/etc/dpkg/dpkg.cfg.d"
+  echo force-unsafe-io >"$2/etc/dpkg/dpkg.cfg.d/test-machine"   # dpkg would sync each file, and machines share one disk
   unshare --mount debootstrap --include=dbus,ca-certificates "$1" "$2" && furnish "$2"
 }
 
 furnish() { # FOLDER: what an installer leaves, and the packages that tests install
   rm -f "$1/etc/machine-id" "$1/etc/resolv.conf" "$1/etc/apt/apt.conf.d/docker-clean"
   : >"$1/etc/machine-id"
-  echo force-unsafe-io >"$1/etc/dpkg/dpkg.cfg.d/test-machine"   # five machines install at once, on one disk
   cp /etc/resolv.conf "$1/etc/resolv.conf"
   chroot "$1" apt-get update && chroot "$1" apt-get install -y --download-only $packages || return 1
   echo "nameserver $router" >"$1/etc/resolv.conf"

@@ -39,11 +39,12 @@ first_hour=.build/test-install.log
 first_hour_failed=
 if [ $# = 0 ] && [ "$(id -u)" = 0 ] && [ -n "$tools" ]; then
   echo "the package on a Debian machine: $first_hour"
+  began=$(date +%s)
   timeout -k 60 900 sh Tests/Install/run.sh debian13 nftables </dev/null >"$first_hour" 2>&1 &
   trap 'kill $!; wait; exit 1' INT TERM                  # Ctrl-C does not reach the process group of `timeout`
   wait $! || first_hour_failed=yes
   trap - INT TERM
-  tail -n 1 "$first_hour"
+  echo "$(tail -n 1 "$first_hour") ($(($(date +%s) - began)) s)"
 elif [ $# = 0 ]; then echo "the package on a Debian machine is left out: it needs root and kubectl"; fi
 # One after another: the tests start servers and measure time-outs of their own, and two cores are few.
 # Failed tests are listed once more at the end, above the runner's summary, where a reader of a long output looks first.
