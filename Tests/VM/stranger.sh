@@ -153,7 +153,9 @@ step "a Deployment and its Service"
 load /opt/hello.tar example.com/hello:1
 kubectl create deployment hello --image=example.com/hello:1 --replicas=2 >/dev/null
 kubectl expose deployment hello --port=80 --target-port=8080 >/dev/null
-kubectl apply -f - >/dev/null <<'POD'
+# CRI-O gives a pod of the class Guaranteed a better score, which a container may not have the right to do.
+requests='{}'; [ "$feature" != crio ] || requests='{cpu: 100m}'
+kubectl apply -f - >/dev/null <<POD
 apiVersion: v1
 kind: Pod
 metadata: {name: client}
@@ -163,7 +165,7 @@ spec:
   - name: main
     image: example.com/hello:1
     command: [/bin/busybox, sh, -c, "echo started; exec /bin/busybox sleep 100000"]
-    resources: {limits: {cpu: 500m, memory: 64Mi}}
+    resources: {requests: $requests, limits: {cpu: 500m, memory: 64Mi}}
 POD
 kubectl rollout status deployment/hello --timeout=120s >/dev/null
 eventually 60 kubectl wait pod/client --for=condition=Ready --timeout=1s
