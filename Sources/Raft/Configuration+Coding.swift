@@ -1,4 +1,4 @@
-// The byte form of a configuration, in the oldest of three format versions that can express it.
+// Binary encoding of a Raft configuration. It uses the oldest of three format versions that can express the value.
 
 extension Configuration {
     /// A format version, then lists of (count, ids), little-endian: voters, outgoing, learners; from version 2 on the
@@ -19,7 +19,7 @@ extension Configuration {
         return bytes
     }
 
-    /// nil when the bytes are not a configuration.
+    /// Decodes a configuration; nil if the bytes are malformed.
     package init?(decoding bytes: [UInt8]) {
         var rest = bytes[...]
         guard let version = rest.popFirst(), (1...3).contains(version) else { return nil }

@@ -1,14 +1,14 @@
-// The suffix of the log in memory: everything after the compaction point, saved or not. It knows which part was handed
-// to storage and which part is durable, so that no entry counts that a power cut would remove.
+// The in-memory Raft log: all entries after the compaction point, saved or not. It tracks which entries were handed to
+// storage and which are durable, so that an entry that a power cut could lose is never counted.
 
 /// The log of one peer after `base`.
 struct Log: Sendable {
     /// The last compacted entry.
     private(set) var base: EntryID
     private var entries: [Entry]
-    /// Everything up to here survives a crash.
+    /// The index up to which the log survives a crash.
     private(set) var durable: LogIndex
-    /// Everything up to here was put into some `Save`.
+    /// The index up to which entries were put into a `Save`.
     private(set) var handed: LogIndex
     /// The cost of all entries.
     private(set) var bytes: Int

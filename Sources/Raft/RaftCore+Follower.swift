@@ -35,7 +35,8 @@ extension RaftCore {
     private mutating func learnCommit(_ index: LogIndex) {
         guard voteMark == nil else { return }
         guard index <= log.last.index else { return voteMark = index }
-        // A newborn peer may have acknowledged other entries at this index before it lost its disk.
+        // A peer that started with an empty disk may have acknowledged other entries at this index before it lost its
+        // disk.
         guard !isNewborn || log.term(at: index) == term else { return }
         raiseCommit(to: index)
         guard isNewborn else { return }
@@ -55,7 +56,7 @@ extension RaftCore {
         acknowledge(last, to: leader)
     }
 
-    /// Appends what is new; replaces what conflicts. False when that would undo a committed entry.
+    /// Appends new entries and replaces conflicting ones. Returns false if that would undo a committed entry.
     private mutating func put(_ entries: [Entry]) -> Bool {
         guard let first = entries.firstIndex(where: { !log.holds(EntryID(index: $0.index, term: $0.term)) }) else {
             return true

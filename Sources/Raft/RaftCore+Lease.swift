@@ -27,7 +27,7 @@ package enum ReadRound {
 
 /// Counts of lease events, for `status` and the simulator.
 package struct LeaseFigures: Hashable, Sendable {
-    /// Answered without a round.
+    /// The reads that were answered without a round of heartbeats.
     package var reads: UInt64 = 0
     /// Leases that still held when the leader asked a peer to campaign.
     package var endedByTransfer: UInt64 = 0
@@ -48,7 +48,8 @@ extension RaftSettings {
 
     var marginUnits: Int64 { Int64(leaseMarginTicks) * Int64(tickUnits) }
 
-    /// Heartbeats must renew a lease before it ends, and the connection-loss hint would break promises.
+    /// Whether the lease settings are consistent: heartbeats must renew a lease before it ends, and the connection-loss
+    /// hint, which would break promises, must be off.
     var hasSaneLease: Bool {
         guard leaseReads else { return true }
         return !usesConnectionLossHint && (1...1000).contains(tickUnits)
@@ -59,7 +60,7 @@ extension RaftSettings {
 }
 
 extension RaftCore {
-    /// The shell reports its clock, which has `tickUnits` units per tick and goes on while the process is stopped or
+    /// The shell reports its clock, which has `tickUnits` units per tick and continues while the process is stopped or
     /// the machine sleeps. Call it before each message is stepped, and after reads were taken: a lease serves only
     /// reads taken before the last report.
     package mutating func tell(clock now: Int64) {
@@ -80,8 +81,8 @@ extension RaftCore {
         for position in leading.progress.indices { leading.progress[position].promisedUntil = .min }
     }
 
-    /// For a leader: no other peer is elected before its clock shows this. Counts the promises to the current
-    /// configuration: both quorums during a joint phase, no removed members.
+    /// On a leader: the time on its clock before which no other peer can be elected. Counts the promises of the current
+    /// configuration: both quorums during a joint phase, and no removed members.
     package var leaseEnd: Int64? {
         guard settings.leaseReads, case .leader(let state) = role, !state.hasAskedToCampaign,
             commitIndex >= state.termStart

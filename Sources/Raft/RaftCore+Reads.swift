@@ -37,7 +37,8 @@ extension RaftCore {
         leading.reads.wantsRound = true
     }
 
-    /// With leases all reads take the same way, so that their figures count them.
+    /// Whether a follower's read needs no round of heartbeats, because it and the leader form a quorum. Always false
+    /// with lease reads, so that their figures count every read.
     private func confirmsItself(_ origin: LeaderReads.Origin) -> Bool {
         guard case .peer(let sender, let context) = origin, ReadContext.vouches(context), !settings.leaseReads else {
             return false
@@ -116,7 +117,7 @@ extension RaftCore {
         if forwarded.silentTicks >= settings.readRetryTicks { forwarded.asksAgain = true }
     }
 
-    /// Leadership changed: waiting reads end without an index, and the shell may ask again.
+    /// Ends the waiting reads without an index after a change of leadership. The shell may ask again.
     mutating func failReads() {
         for read in forwarded.waiting { readResults.append(ReadResult(id: read)) }
         for batch in forwarded.sent {

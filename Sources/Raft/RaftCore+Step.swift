@@ -36,7 +36,7 @@ extension RaftCore {
         }
     }
 
-    /// False when a message of a later term is to be ignored.
+    /// Handles the later term of a message. Returns false if the message must be ignored.
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVote:
@@ -59,7 +59,7 @@ extension RaftCore {
         return true
     }
 
-    /// Leader stickiness: a leader, and a peer that heard from its leader lately, votes for no other candidate.
+    /// Leader stickiness: a leader, and a peer that heard from its leader recently, votes for no other candidate.
     private var isLoyal: Bool {
         switch role {
         case .leader: return true

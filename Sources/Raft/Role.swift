@@ -1,4 +1,4 @@
-// The state of a peer by its role: each case owns what only it may look at.
+// The Raft roles. Each case of `Role` holds the state that exists only in that role.
 
 /// The role of a peer in its term.
 enum Role: Sendable {
@@ -32,9 +32,9 @@ struct LeaderState: Sendable {
     var leaving: [Leaving] = []
     var heartbeatElapsed = 0
     var quorumElapsed = 0
-    /// Ticks since it leads, with those in which it was stopped.
+    /// The ticks since this peer became leader, including those in which it was stopped.
     var elapsed = 0
-    /// The read round whose confirmation ends the doubt whether this peer still leads; nil: there is none.
+    /// The read round whose confirmation will prove that this peer still leads; nil if that is not in doubt.
     var proof: UInt64?
     var transfer: Transfer?
     var uncommittedBytes: Int
@@ -56,7 +56,7 @@ struct Leaving: Sendable {
     var elapsed = 0
 }
 
-/// A hand-over under way.
+/// A hand-over in progress.
 struct Transfer: Sendable {
     var target: PeerID
     var elapsed = 0
@@ -74,13 +74,14 @@ struct LeaderReads: Sendable {
         var index: LogIndex
         var round: UInt64
     }
-    /// Taken before the leader committed in its term: the commit index was not known yet.
+    /// The reads that arrived before the leader committed an entry in its term, when the commit index was not known
+    /// yet.
     var early: [Origin] = []
     var pending: [Pending] = []
     /// The last round that was begun.
     var round: UInt64 = 0
     var confirmed: UInt64 = 0
-    /// Reads wait for a round that has not begun.
+    /// Whether reads are waiting for a round that has not begun.
     var wantsRound = false
     /// How many of `pending` were taken before the last clock report.
     var told = 0
@@ -97,12 +98,13 @@ struct ForwardedReads: Sendable {
         var ids: [ReadID]
     }
     var waiting: [ReadID] = []
-    /// Not answered yet, in order of their contexts.
+    /// The batches that are not answered yet, in order of their contexts.
     var sent: [Batch] = []
     /// Ticks since the last request.
     var silentTicks = 0
     var asksAgain = false
-    /// Drawn at random at start, so that answers to requests from before a restart match nothing.
+    /// The context of the next request. It starts at random, so that answers to requests from before a restart match
+    /// nothing.
     var nextContext: UInt64
     var count: Int { sent.reduce(waiting.count) { $0 + $1.ids.count } }
 }

@@ -1,14 +1,14 @@
-// The clocks of the machine, in nanoseconds. For shells only: cores get the time as an argument.
+// The machine's clocks, in nanoseconds. Only code that does I/O reads them; pure logic gets the time as an argument.
 import Glibc
 
 package enum Clock {
-    /// Since 1970. Others read such times; the clock may jump, so nothing waits or measures by it.
+    /// Wall-clock time since 1970, for timestamps. It may jump, so never use it for timeouts or durations.
     package static func now() -> Int64 { read(CLOCK_REALTIME) }
 
-    /// Since some moment before this process began: never jumps and never goes back.
+    /// Monotonic time: it never jumps and never goes back.
     package static func steady() -> Int64 { read(CLOCK_MONOTONIC) }
 
-    /// Since the machine started. As `steady`, but time in which the machine slept counts.
+    /// The time since the machine booted. Unlike `steady`, it includes time in which the machine was suspended.
     package static func sinceBoot() -> Int64 { read(CLOCK_BOOTTIME) }
 
     /// Whole seconds since 1970, some milliseconds late: the cheapest reading, for the date of each answer.

@@ -1,5 +1,4 @@
-// Small files that readers see whole, and that outlive a power cut where that matters: keys, identities, and notes
-// about what the program is about to do.
+// Atomic and optionally durable writes of small files, such as keys, identities and markers of work in progress.
 import Glibc
 
 extension Files {
@@ -35,7 +34,7 @@ extension Files {
         try syncDirectory(parent(of: path))
     }
 
-    /// Makes the names in a directory durable, where the file system can: some of networks cannot.
+    /// Syncs a directory's entries, if the file system supports that; some network file systems do not.
     static func syncDirectory(_ path: String) throws(FileError) {
         let directory = open(path.isEmpty ? "." : path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directory >= 0 else { throw FileError("open", path) }

@@ -1,15 +1,16 @@
-// Open files and directories as values that close themselves. What was opened stays the same file, whatever its name
-// means later.
+// File and directory descriptors that close automatically. A descriptor keeps referring to the same file even if its
+// path later names another one.
 import CLinux
 import Glibc
 
 /// A file that is open until its last user is gone.
 package final class OpenFile: Sendable {
-    /// O_PATH, which the C overlay leaves out: names a file without reading it: no pipe waits and no device acts.
+    /// `O_PATH`, which Swift's C overlay lacks. It refers to a file without opening its content, so no pipe blocks and
+    /// no device reacts.
     package static let pathOnly: Int32 = 0x20_0000
 
     package let descriptor: Int32
-    /// For messages.
+    /// The file's path, for error messages.
     package let path: String
 
     /// Takes over an open descriptor.
@@ -20,12 +21,12 @@ package final class OpenFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// A path that leads to this very file.
+    /// A path that always refers to this open file.
     package var pinnedPath: String { "/proc/self/fd/\(descriptor)" }
 
     package var status: FileStatus? { FileStatus(file: descriptor) }
 
-    /// The same file, open for reading; only a regular one.
+    /// Reopens the file for reading. Throws unless it is a regular file.
     package func reading() throws(FileError) -> OpenFile {
         guard status?.isKind(S_IFREG) == true else { throw FileError("read (no regular file)", path, EINVAL) }
         let file = open(pinnedPath, O_RDONLY | O_CLOEXEC)
@@ -47,7 +48,7 @@ package final class OpenFile: Sendable {
 
 /// The entries of an open directory. Their names are bytes, which need not be text.
 final class DirectoryStream {
-    /// Where the name stands in an entry, on all machines of 64 bits.
+    /// The offset of the name in a directory entry. The fallback is right for all 64-bit machines.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
     private static let dot = CChar(46)
 
@@ -69,7 +70,7 @@ final class DirectoryStream {
 
     var descriptor: Int32 { dirfd(stream) }
 
-    /// Where the next entry stands; good for another stream of the same directory.
+    /// The position of the next entry. It is also valid for another stream of the same directory.
     var position: Int {
         get { telldir(stream) }
         set { seekdir(stream, newValue) }

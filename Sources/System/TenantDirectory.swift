@@ -1,6 +1,6 @@
-// A directory in which a tenant may change everything at any moment: a volume, a folder of logs, a container's files.
-// Root works in it through open descriptors only. No path leads out of it, also when the tenant exchanges a part for a
-// link between two steps. Blocking.
+// Safe access, as root, to a directory that a pod (the tenant) can modify at any moment: a volume, a log directory, or
+// a container's files. All operations use open descriptors, so no path can escape the directory, even if the pod swaps
+// a component for a symbolic link between two steps. The calls block.
 import CLinux
 import Glibc
 
@@ -13,7 +13,7 @@ package final class TenantDirectory: Sendable {
     }
 
     private static let linksMax = 40
-    /// Parts that one path may have, with those of its links.
+    /// The limit on the components of one path, including those of its links.
     private static let partsMax = 10_000
 
     let file: OpenFile
@@ -66,14 +66,14 @@ package final class TenantDirectory: Sendable {
         static let noLinks: UInt64 = 0x04
     }
 
-    /// Split by bytes: a letter's accent may follow a slash and belongs to the next name.
+    /// Splits by bytes, not characters: a combining accent after a slash belongs to the next name.
     private static func parts(_ path: String) -> [String] {
         path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }.filter { $0 != "." }
     }
 
     // MARK: part by part
 
-    /// `mode`: of the directory that is made if the part is missing; nil: it must be there.
+    /// One component of a path. If it is missing, a directory with `mode` is created; without a mode it must exist.
     private struct Part {
         var name: String
         var mode: mode_t?

@@ -1,11 +1,11 @@
-// Removes a tree while others may still change it: with few open descriptors, without paths and without names in
-// memory, however deep and wide it is. A mount in the tree is an error, and its files stay.
+// Removes a directory tree that others may be modifying. It uses descriptors instead of paths, and bounded memory,
+// however deep or wide the tree is. A mount inside the tree is an error, and its files are not touched.
 import Glibc
 
 struct TreeRemoval {
     /// A directory below this depth is moved to the top of the tree, and removed there.
     private static let depthMax = 32
-    /// So often in all a directory is emptied again because new files came.
+    /// The total number of times that a directory is emptied again because new files appeared.
     private static let repeatsMax = 1000
 
     private let path: String
@@ -14,7 +14,8 @@ struct TreeRemoval {
 
     init(_ path: String) { self.path = path }
 
-    /// `top`: the directory where the tree begins; nil for that one itself.
+    /// Removes an entry and its content. `top` is the directory at the root of the tree, or nil when that itself is
+    /// removed.
     mutating func remove(
         _ name: UnsafePointer<CChar>, in directory: Int32, top: Int32? = nil, depth: Int = 0
     ) throws(FileError) {

@@ -1,4 +1,5 @@
-// The one executable. It is the only reader of flags, files and environment; everything below gets validated values.
+// The entry point of the `tern` executable. Only this module reads flags, files and the environment; all others get
+// validated values.
 import API
 import ArgumentParser
 import Glibc
@@ -44,7 +45,7 @@ struct Tern: AsyncParsableCommand {
         await main(arguments)
     }
 
-    /// For a command that does not exist, the message names the one that was meant.
+    /// Throws for an unknown command, and suggests the one that was probably meant.
     private static func checkName(_ word: String) throws {
         let names = configuration.subcommands.compactMap { $0.configuration.commandName }
         guard !word.isEmpty, !word.hasPrefix("-"), word != "help", !names.contains(word) else { return }
@@ -52,8 +53,8 @@ struct Tern: AsyncParsableCommand {
         throw ValidationError("there is no command 'tern \(word)'.\(hint)")
     }
 
-    /// `tern kv` is started as etcd is: with flags as Go writes them, and with variables. `tern worker` takes the file
-    /// of a kubelet.
+    /// Translates the arguments of two commands: `tern kv` accepts etcd's Go-style flags and variables, and `tern
+    /// worker` a kubelet's configuration file.
     private static func translated(_ arguments: [String]) throws -> [String] {
         if arguments.first == WorkerCommand.configuration.commandName {
             let settings = try KubeletSettings(Array(arguments.dropFirst()))

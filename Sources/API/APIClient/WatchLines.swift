@@ -1,5 +1,6 @@
-// A watch's body, one JSON object a line, pulled by its reader: while nobody pulls, the socket is not read.
-// A line has a limit; an ERROR event becomes a thrown Status; a lost connection is the end of the stream.
+// Decodes the body of a watch response, which has one JSON object per line. The socket is read only when the consumer
+// asks for an event (backpressure). Lines have a size limit, an ERROR event is thrown as a Status, and a lost
+// connection ends the stream.
 import API
 import NIOCore
 import NetHTTP
@@ -41,7 +42,7 @@ final class WatchLines: Sendable {
         }
     }
 
-    /// Nil for an empty line and for types that are not known.
+    /// Parses one line of a watch; nil for an empty line or an unknown event type.
     static func event(_ line: [UInt8]) throws -> WatchEvent? {
         if line.allSatisfy({ $0 == 0x20 || $0 == 0x0d }) { return nil }
         let tree: JSON

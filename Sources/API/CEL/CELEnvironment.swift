@@ -1,10 +1,10 @@
-// The variables, functions and language rules that expressions may use. A value: each change returns another
-// environment. Only compiling needs an environment; a compiled program runs without one.
+// The CEL environment: the variables, functions and language rules that expressions may use. It is immutable: each
+// change returns a new environment. Only compiling needs an environment; a compiled program runs without one.
 import API
 
 package struct CELEnvironment: Sendable {
     private var variables: [String: CELSchema] = [:]
-    /// Types with fields by name.
+    /// The object types by name.
     private var objects: [String: CELSchema] = [:]
     private(set) var functions: FunctionTable
     private var syntax = Parser.Options()
@@ -25,7 +25,8 @@ package struct CELEnvironment: Sendable {
 
     private init(functions: FunctionTable) { self.functions = functions }
 
-    /// nil declares nothing: expressions that name the variable do not compile.
+    /// This environment plus a variable. A nil `schema` declares nothing, so expressions that name the variable do not
+    /// compile.
     package func declaring(_ name: String, _ schema: CELSchema?) -> CELEnvironment {
         guard let schema else { return self }
         var changed = self
@@ -34,15 +35,15 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// Estimates look up the sizes of all values from this variable on, also of those that begin elsewhere. Upstream does
-    /// so for the rules of schemas, and definitions that people install rely on the result.
+    /// Makes cost estimates resolve the size of every value relative to this variable, even of values with another
+    /// root. Kubernetes does this for schema rules, and existing CRDs rely on the resulting estimates.
     package func measuringAll(from name: String) -> CELEnvironment {
         var changed = self
         changed.measuredRoot = name
         return changed
     }
 
-    /// With `Object{...}`, `JSONPatch{...}` and `jsonpatch.escapeKey`, for mutating policies.
+    /// This environment plus `Object{...}`, `JSONPatch{...}` and `jsonpatch.escapeKey`, for mutating policies.
     package func declaringPatches() -> CELEnvironment {
         var changed = self
         changed.hasPatches = true
@@ -50,8 +51,8 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// Language features that Kubernetes does not enable everywhere: `cel.bind`, names in backquotes, lists of mixed
-    /// types. Device selectors have the first one.
+    /// This environment with language features that Kubernetes does not enable everywhere: `cel.bind`, names in
+    /// backquotes, lists of mixed types. Device selectors have `cel.bind`.
     package func extended(
         bindings: Bool = true, escapedNames: Bool = false, mixedLiterals: Bool = false
     ) -> CELEnvironment {
@@ -97,7 +98,7 @@ extension CELEnvironment {
         return Dictionary(uniqueKeysWithValues: plain.map { ($0.name, $0) })
     }()
 
-    /// nil for an unknown type; within it nil for an unknown field.
+    /// The type of a field. The outer optional is nil for an unknown type, the inner one for an unknown field.
     func fieldType(_ field: String, of type: String) -> CELType?? {
         if let schema = objects[type] { return .some(schema.property(field)?.schema.type) }
         return hasPatches ? PatchLibrary.fieldType(field, of: type) : nil

@@ -1,8 +1,9 @@
-// How much history the leader keeps when no client compacts. Each process has its own setting; the leader's counts.
+// Automatic compaction: how much history the store keeps when no client compacts. Each member has its own setting, and
+// the leader's applies.
 
 /// When the leader proposes a compaction.
 package enum CompactionPolicy: Hashable, Sendable {
-    /// Only when a client asks.
+    /// Compacts only when a client asks.
     case never
     /// Removes history of this age, up to one period late (`periodMilliseconds`).
     case age(milliseconds: Int64)
@@ -11,7 +12,7 @@ package enum CompactionPolicy: Hashable, Sendable {
 
     static let hourMilliseconds: Int64 = 3_600_000
     static let revisionsPeriodMilliseconds: Int64 = 300_000
-    /// Points in time that are remembered for `age`.
+    /// The number of points in time that are remembered for `age`.
     static let samplesMax: Int64 = 64
 
     /// Time between two compactions: for a short age the age itself, for a long one an hour, or more.
@@ -28,7 +29,7 @@ package enum CompactionPolicy: Hashable, Sendable {
 struct RevisionSamples: Sendable {
     private var samples: [(time: Int64, revision: Revision)] = []
 
-    /// Records the present revision, and returns the newest recorded one that is at least `age` old.
+    /// Records the current revision, and returns the newest recorded one that is at least `age` old.
     mutating func note(_ revision: Revision, now: Int64, age: Int64) -> Revision? {
         var target: Revision?
         if let due = samples.lastIndex(where: { now &- $0.time >= age }) {

@@ -1,5 +1,5 @@
-// An immutable snapshot of the store at one revision: what every read is served from, on any thread. It exists so that
-// reads never wait for the writer. It does not know Raft: the caller that took it decided how fresh it must be.
+// An immutable snapshot of the store at one revision. Every read is served from a view, on any thread, so reads never
+// wait for the writer. A view knows nothing about Raft: the caller decides how fresh it must be.
 
 /// The store at one revision.
 package struct KVView: Sendable {
@@ -9,7 +9,7 @@ package struct KVView: Sendable {
     package var allowsCompressedValues = false
     /// Whether all members can read encrypted values.
     package var allowsEncryptedValues = false
-    /// nil: values are read as they are stored.
+    /// Decrypts values when they are read; nil if they are returned as stored.
     package var opener: (any ValueOpener)?
     var tree: OrderedTree
 
@@ -50,7 +50,7 @@ package struct KVView: Sendable {
         return RangeResult(items: items, more: more, count: total)
     }
 
-    /// How many records a request looks at, at most; costs as little as a search.
+    /// An upper bound on the records that a request visits. Computing it costs one tree search.
     package func visits(_ request: RangeRequest) -> Int {
         if request.countOnly || request.range.single != nil { return 1 }
         let total = tree.count(request.range)
@@ -71,7 +71,7 @@ package struct KVView: Sendable {
         return items
     }
 
-    /// With a limit, only that many records and one more are kept while searching.
+    /// The matching records in the requested order. With a limit, the search keeps only that many records plus one.
     private func sorted(_ request: RangeRequest) -> [KeyValue] {
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
         guard limit < tree.count(request.range) else {
@@ -86,7 +86,7 @@ package struct KVView: Sendable {
     }
 }
 
-/// The first few of many in an order: a heap whose top is the last of them.
+/// Keeps the first N records in a sort order, in a heap whose top is the last of them.
 private struct Best {
     private var heap: [KeyValue] = []
     private let count: Int
@@ -149,7 +149,7 @@ extension RangeRequest {
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
     }
 
-    /// Below, equal or above zero as `a` sorts before, with or after `b`.
+    /// Compares two records by the sort target: negative if `a` comes first, 0 if they are equal, otherwise positive.
     func order(_ a: KeyValue, _ b: KeyValue) -> Int {
         func compare<T: Comparable>(_ x: T, _ y: T) -> Int { x < y ? -1 : (y < x ? 1 : 0) }
         switch sortTarget {

@@ -1,5 +1,5 @@
-// The replicated directory: the name and addresses of each peer. Raft's configuration lists the members; this tells how
-// to reach them. It changes by commands, so that every peer, also one that joins later, has the same list.
+// The member directory: the name and addresses of each member. Raft's configuration lists only member IDs; the
+// directory says how to reach them. It is replicated through the log, so every member has the same list.
 import Raft
 
 /// How to reach a peer.
@@ -8,9 +8,9 @@ package struct Member: Hashable, Sendable {
     package var name: String
     package var host: String
     package var port: Int
-    /// Its addresses for clients, as it reported them.
+    /// The member's addresses for clients, as it reported them.
     package var clientURLs: [String]
-    /// It was added as a permanent learner: it does not ask for promotion by itself.
+    /// Whether the member was added as a permanent learner, which does not ask for promotion by itself.
     package var staysLearner: Bool
 
     package init(
@@ -33,7 +33,7 @@ package struct Member: Hashable, Sendable {
 extension StateMachine {
     package static let membersMax = 64
 
-    /// In order of their ids.
+    /// The members, sorted by ID.
     package var sortedMembers: [Member] { members.values.sorted { $0.id < $1.id } }
 
     mutating func set(_ member: Member) -> Outcome {

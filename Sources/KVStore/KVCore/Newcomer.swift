@@ -1,13 +1,13 @@
-// A member with an empty disk may be new, or may have lost its disk. In the second case it has forgotten its votes and
-// the entries that it acknowledged, and must not vote or acknowledge again under the same ID (Raft §5.1: votes and the
-// log survive). It cannot tell which, so it takes no part before the other members have told it. A new cluster is
-// founded when no member has data: each member hears that from every other one, twice, so that all were empty at the
-// same moment. So a member that has data and does not answer, because it is paused, slow or down, keeps the others from
-// founding an empty cluster.
+// Decides whether a member with an empty disk may start. Such a member is either new or has lost its disk. If it lost
+// its disk, it has forgotten its votes and acknowledgements, and must not take part again under the same ID (Raft
+// §5.1). It cannot tell the two cases apart, so it asks the other members first.
+//
+// A new cluster is bootstrapped ("founded") only after every other member has answered twice that it has no data, which
+// proves that all were empty at the same moment. So a member that is down or slow prevents a bootstrap.
 
 import Raft
 
-/// Data directories that founded a cluster together: the number of each, by its member.
+/// The data directory IDs of the members that bootstrapped a cluster together.
 package typealias Founders = [PeerID: UInt64]
 
 /// The question of a member with an empty disk.
@@ -15,7 +15,7 @@ package struct FoundingQuestion: Hashable, Sendable {
     package var member: PeerID
     /// The ID of its data directory; an emptied directory gets another one.
     package var directory: UInt64
-    /// It was added to a running cluster.
+    /// The asking member was added to a running cluster.
     package var joins: Bool
 
     package init(member: PeerID, directory: UInt64, joins: Bool) {
@@ -27,13 +27,14 @@ package struct FoundingQuestion: Hashable, Sendable {
 
 /// Another member's answer.
 package enum FoundingAnswer: Hashable, Sendable {
-    /// It has no data either.
+    /// The answering member has no data either.
     case nothing(directory: UInt64)
-    /// It has data, and founded its cluster together with these directories.
+    /// The answering member has data, and founded its cluster together with these directories.
     case founded(Founders)
-    /// It has data, and a majority confirms that the asking member never voted and never kept an entry.
+    /// The answering member has data, and a majority confirms that the asking member never voted and never stored an
+    /// entry.
     case isUnknown
-    /// It has data, and the asking member may have taken part.
+    /// The answering member has data, and the asking member may have taken part.
     case tookPart
     /// No answer now: ask it again, or another member.
     case cannotTell
@@ -45,7 +46,7 @@ package struct Newcomer: Hashable, Sendable {
     package private(set) var verdict = Verdict.open
     /// The founders of the cluster, once this member is one of them.
     package private(set) var founders: Founders = [:]
-    /// The number of the present round of questions; an answer belongs to the round in which its question was sent.
+    /// The number of the current round of questions; an answer belongs to the round in which its question was sent.
     package private(set) var round = 0
     package let question: FoundingQuestion
     /// The other members with data; a witness stores none.
@@ -53,14 +54,14 @@ package struct Newcomer: Hashable, Sendable {
     private var empty: Founders = [:]
     private var confirmed: Set<PeerID> = []
 
-    /// `members`: of the new cluster, or of the running one that it joins.
+    /// `members` are those of the new cluster, or of the running one that this member joins.
     package init(_ question: FoundingQuestion, members: [PeerID], witness: PeerID?) {
         self.question = question
         others = Set(members).subtracting([question.member, witness].compactMap { $0 })
         if others.isEmpty { verdict = .isNew }
     }
 
-    /// `asked`: the round in which the question was sent.
+    /// Records a peer's answer. `asked` is the round in which the question was sent.
     package mutating func note(_ answer: FoundingAnswer, by peer: PeerID, asked: Int) {
         guard verdict == .open else { return }
         switch answer {
@@ -96,9 +97,9 @@ package struct Newcomer: Hashable, Sendable {
 }
 
 extension ReplicaCore {
-    /// The answer of a member with data. nil: it must confirm with a majority first, by a linearizable read; if this is
-    /// still nil afterwards, the answer is `isUnknown`. `hasJoined`: this member was added to a running cluster, and
-    /// does not know its founders.
+    /// The answer of a member with data to a newcomer. Nil means that it must first confirm its state with a
+    /// linearizable read; if the result is still nil then, the answer is `isUnknown`. `hasJoined` says that this member
+    /// was added to a running cluster, and does not know its founders.
     package func answer(_ question: FoundingQuestion, founders: Founders, hasJoined: Bool) -> FoundingAnswer? {
         let members = raft.configuration
         if members.former.contains(question.member) { return .tookPart }

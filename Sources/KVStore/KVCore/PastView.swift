@@ -1,15 +1,15 @@
-// The store as it was at a revision that the window does not reach: older revisions are handed in, oldest first, and
-// the first change of a key after the requested revision tells what the key held then. It collects one range of keys
-// only, so that a small read of old history needs little memory. It must never answer when a revision is missing.
+// Reconstructs the store at a revision that is older than the in-memory window. The caller feeds in the later
+// revisions, oldest first. The first change of each key reveals its value at the requested revision. Only one key range
+// is collected, so a small read needs little memory. It must return no view if a revision is missing.
 
-/// Collects what changed since a revision, then answers the view.
+/// Builds the view of a past revision from the changes since then.
 package struct PastView: Sendable {
     package let revision: Revision
     private let snapshot: StoreSnapshot
     private let range: KeyRange
     /// The records at `revision` of keys that changed later.
     private var before: [Key: KeyValue?] = [:]
-    /// Everything up to here was seen.
+    /// The revision up to which changes have been added.
     package private(set) var seen: Revision
 
     /// Throws for a future or compacted revision.
@@ -25,7 +25,7 @@ package struct PastView: Sendable {
     /// The last revision that must be handed in; nil when nothing is missing any more.
     package var needsThrough: Revision? { seen < snapshot.window.floor ? snapshot.window.floor : nil }
 
-    /// False: it is not the next revision.
+    /// Adds the changes of the next revision. Returns false if `item` is any other revision.
     package mutating func add(_ item: RevisionEvents) -> Bool {
         guard item.revision == seen.next else { return false }
         seen = item.revision
@@ -39,7 +39,7 @@ package struct PastView: Sendable {
         }
     }
 
-    /// The view, right within the range; nil while something is missing.
+    /// The view, valid only within the range; nil while revisions are missing.
     package func finish() -> KVView? {
         guard let recent = snapshot.window.after(seen) else { return nil }
         var all = self

@@ -1,5 +1,5 @@
-// A log entry, decoded before its execution, and an estimate of its work: long commands run on another thread
-// (`Execution`). Both are the same on every peer, though each may choose where it executes.
+// A decoded log entry with an estimate of the work to apply it. Expensive commands run on another thread (`Execution`).
+// The estimate is the same on every member, but each member chooses the thread itself.
 import Raft
 
 /// An entry, decoded once.
@@ -12,7 +12,7 @@ struct ReadEntry: Sendable {
     }
     let entry: Entry
     private(set) var content = Content.nothing
-    /// As its leader counted it.
+    /// The log time that the leader recorded in the entry.
     private(set) var logTime: Int64?
 
     /// True for an entry that only records log time.
@@ -38,7 +38,7 @@ struct ReadEntry: Sendable {
 }
 
 extension StateMachine {
-    /// The most keys that the entry deletes or visits, besides those that it names.
+    /// An upper bound of the keys that the entry deletes or visits, besides those that it names.
     func work(_ read: ReadEntry) -> Int {
         guard case .proposal(let proposal) = read.content, !read.entry.isFenced else { return 0 }
         switch proposal.command {

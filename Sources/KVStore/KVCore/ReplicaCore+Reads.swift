@@ -1,5 +1,5 @@
-// Linearizable reads: tickets that come together share one ReadIndex; each is granted when the local state has reached
-// the index. A read never proposes anything, so giving it up is always safe.
+// Linearizable reads. Reads that arrive together share one ReadIndex request, and each is released when the local state
+// has reached that index. A read writes nothing, so it is always safe to abandon.
 import Raft
 
 struct ReadTable: Sendable {
@@ -7,15 +7,15 @@ struct ReadTable: Sendable {
         var ticket: Ticket
         var since: Int64
     }
-    /// Not asked yet.
+    /// Reads whose ReadIndex request has not been sent yet.
     var gathered: [Waiting] = []
     var asked: [ReadID: [Waiting]] = [:]
-    /// Confirmed at an index that is not applied yet.
+    /// The reads that were confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
     var lastID: UInt64 = 0
-    /// Of all three.
+    /// The number of reads in all three stages.
     var count = 0
-    /// No waiting read is older than this.
+    /// A lower bound of the start times of all waiting reads.
     private var oldest = Int64.max
 
     mutating func add(_ waiting: Waiting) {
@@ -48,10 +48,10 @@ struct ReadTable: Sendable {
 }
 
 extension ReplicaCore {
-    /// Limit of all reads under way.
+    /// Limit of all reads in flight.
     package static var readsMax: Int { 65_536 }
 
-    /// Asks when the local state is new enough for a linearizable read.
+    /// Requests a notification when the local state is current enough for a linearizable read.
     package mutating func read(_ ticket: Ticket) {
         guard !raft.settings.isWitness else { return output.reads.append((ticket, .noLeader)) }
         guard reads.count < Self.readsMax else { return output.reads.append((ticket, .overloaded)) }
@@ -67,7 +67,7 @@ extension ReplicaCore {
             reads.asked[read] = reads.gathered
             reads.gathered = []
         } catch {
-            // They stay gathered: there is no leader now, or too many reads are under way.
+            // They stay gathered: there is no leader now, or too many reads are in progress.
             return
         }
     }
@@ -91,7 +91,7 @@ extension ReplicaCore {
         for one in waiting { output.reads.append((one.ticket, nil)) }
     }
 
-    /// Reads that wait for too long are given up.
+    /// Fails the reads that have waited too long.
     mutating func expireReads() {
         let bound = now - (raft.leader == nil ? limits.holdMilliseconds : limits.answerMilliseconds)
         for one in reads.takeLate(bound) { output.reads.append((one.ticket, .noLeader)) }

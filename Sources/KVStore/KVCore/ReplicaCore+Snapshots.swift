@@ -1,6 +1,6 @@
-// Snapshots between replicas, a piece at a time: the receiver asks for each next piece, so a lost one is simply asked
-// for again. The sender holds an immutable state; the receiver tells Raft only when it has everything, and swaps when
-// the disk has it.
+// Transfers snapshots between replicas in chunks. The receiver requests each chunk, and requests a lost one again. The
+// sender reads from an immutable state. The receiver informs Raft once it has all chunks, and switches to the new state
+// once that is on disk.
 import Raft
 
 struct SnapshotSender: Sendable {
@@ -38,10 +38,10 @@ extension ReplicaCore {
     static var snapshotResendMilliseconds: Int64 { 500 }
     static var snapshotGiveUpMilliseconds: Int64 { 5000 }
 
-    /// `isRepair`: the receiver has the log; it lacks a state that it can trust.
+    /// Starts sending a snapshot. With `isRepair`, the receiver has the log but no state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
         senders.removeAll { $0.peer == peer }
-        // A replica that joined lately may not have applied enough to know the members at its applied index.
+        // A replica that joined recently may not have applied enough to know the members at its applied index.
         guard !lacksState, let configuration = raft.configuration(at: state.appliedIndex), !configuration.voters.isEmpty
         else {
             return raft.snapshotSent(to: peer, through: nil)
@@ -69,7 +69,7 @@ extension ReplicaCore {
         sender.chunk.message = Message(from: id, to: sender.peer, term: raft.term, .installSnapshot(sender.metadata))
     }
 
-    /// The receiver wants `next`; nil: it gave up.
+    /// Handles the receiver's answer: `next` is the piece that it wants, or nil if it gave up.
     mutating func snapshotAnswered(_ transfer: UInt64, _ next: UInt64?, by peer: PeerID) {
         guard let i = senders.firstIndex(where: { $0.transfer == transfer && $0.peer == peer }) else { return }
         guard let next else { return endSender(i, succeeded: false) }
@@ -150,7 +150,7 @@ extension ReplicaCore {
         decline(chunk, peer)
     }
 
-    /// Declines a snapshot. One that is being received from another sender goes on.
+    /// Declines a snapshot. One that is being received from another sender continues.
     private mutating func decline(_ chunk: SnapshotChunk, _ peer: PeerID) {
         output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: chunk.transfer, next: nil)))
     }

@@ -1,10 +1,10 @@
-// A replica that has read its log and not yet its state: it only votes and acknowledges entries. It does not apply,
-// serve, propose or accept a snapshot before its state is read. If it leads, it refuses proposals for the moment, and
-// Raft hands leadership over.
+// The startup phase in which a replica has loaded its log but not yet its state. It only votes and acknowledges
+// entries. It does not apply, serve, propose or accept a snapshot. If it becomes leader, it refuses proposals until
+// Raft has transferred leadership.
 import Raft
 
 extension ReplicaCore {
-    /// There is no state that could be served, sent or built upon.
+    /// Whether this replica has no state that it could serve, send or build upon.
     var lacksState: Bool { awaitsState || isQuarantined }
 
     /// The state was read from disk, as of its own applied index; `configuration`: the members at that index.
@@ -19,7 +19,7 @@ extension ReplicaCore {
         agreement.isUnseen = state.appliedIndex > .zero
         raft.stateRead(
             SnapshotMetadata(index: state.appliedIndex, term: state.appliedTerm, configuration: configuration))
-        // Log time goes on from that of the state.
+        // Log time continues from that of the state.
         duties.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
         duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         output.notices += hub.reset()

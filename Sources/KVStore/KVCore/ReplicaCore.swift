@@ -1,10 +1,10 @@
-// One replica as a synchronous value: Raft, the state machine it feeds, the proposals and reads that wait, snapshots,
-// watches and the leader's duties. Inputs are method calls, all work comes out of `takeOutput`. No clock, thread,
-// randomness or dictionary order: the simulator drives the same code. Effects carry tickets, never closures; the shell
-// knows the callers behind them.
+// The logic of one replica, without I/O: Raft, the state machine, pending proposals and reads, snapshots, watches and
+// the leader's background tasks. Inputs are method calls, and `takeOutput` returns all resulting work to the shell (the
+// event loop that does the I/O). It is deterministic, so that the simulator can drive the same code: no clock, threads,
+// randomness or dictionary order. Results identify their callers by `Ticket`, never by closure.
 import Raft
 
-/// The shell's name for something that waits for an answer.
+/// Identifies a caller that waits for a result.
 package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -15,7 +15,7 @@ package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
 package enum ReplicaFailure: Error, Hashable, Sendable {
     /// Nothing was appended anywhere.
     case noLeader
-    /// It may have been appended.
+    /// The proposal may have been appended.
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
@@ -32,13 +32,13 @@ package struct ReplicaOutput: Sendable {
     package var reads: [(ticket: Ticket, failure: ReplicaFailure?)] = []
     package var notices: [WatchNotice] = []
     package var leadership: ActingRole?
-    /// `view` is another than before.
+    /// `view` has changed since the last output.
     package var hasNewState = false
     package var hasNewMembers = false
     package var alarms: [StateAlarm] = []
-    /// The state is wrong: its database must be marked so, until another state is installed.
+    /// The state is wrong: mark its database as invalid until a snapshot is installed.
     package var condemnsState = false
-    /// To be executed on another thread; `executed` takes the result.
+    /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
     /// The log up to here is no longer needed; removing it may wait.
     package var compactLog: LogIndex?
@@ -61,7 +61,7 @@ package struct ReplicaSave: Sendable {
     }
 }
 
-/// Whether the loops beside this replica may act: they do so only where the leader is.
+/// Whether the controllers on this machine may act. They act only on the leader.
 package enum ActingRole: Hashable, Sendable {
     /// This replica leads, and has applied all entries of its predecessors. Writes of the loops carry the fence.
     case leading(fence: Term)
@@ -72,35 +72,35 @@ package enum ActingRole: Hashable, Sendable {
 package struct ReplicaLimits: Hashable, Sendable {
     package var tickMilliseconds: Int64 = 10
     package var holdMilliseconds: Int64 = 2000
-    /// With a leader: give up on an answer after this.
+    /// The timeout of a request while there is a leader.
     package var answerMilliseconds: Int64 = 10_000
-    /// Forwarded and unanswered: sent again.
+    /// The time after which an unanswered forwarded proposal is resent.
     package var resendMilliseconds: Int64 = 1000
     package var proposalBytesMax = 8 << 20
     package var pendingMax = 65_536
     package var stateBytesMax = 2 << 30
-    /// Of the recent changes in memory.
+    /// The limit of the in-memory window of recent changes.
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
     package var sessionIdleMilliseconds: Int64 = 3_600_000
-    /// The same while the session table is full. Must exceed `answerMilliseconds`, or sessions with waiting proposals
-    /// could end.
+    /// The idle time after which a session ends while the session table is full. Must exceed `answerMilliseconds`, or
+    /// sessions with waiting proposals could end.
     package var crowdedIdleMilliseconds: Int64 = 60_000
     /// Entries kept behind the durable state for followers that lag.
     package var logTailEntries: UInt64 = 4096
     /// A snapshot is sent in pieces of about this size, one at a time.
     package var snapshotPieceBytes = 256 << 10
-    /// Above, only a short tail is kept.
+    /// Above this log size, only a short tail is kept.
     package var logBytesMax = 64 << 20
-    /// Above, the tail is short even if a follower needs more of the log after the snapshot that it is being sent.
+    /// Above this log size, the tail is shortened even if a follower that is receiving a snapshot needs more.
     package var logBytesHeldMax = 256 << 20
-    /// Above, a leader refuses proposals.
+    /// Above this log size, the leader refuses proposals.
     package var logBytesFullMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
-    /// Work of one output: applied entries, visited keys, changes and notices together. The next output goes on with
-    /// the rest.
+    /// The limit on the work of one output: applied entries, visited keys, changes and notices together. The next
+    /// output continues with the rest.
     package var applyWorkMax = 10_000
     /// Replicas compare their states after every so many entries; must be the same on all of them.
     package var hashEntries: UInt64 = 256
@@ -108,7 +108,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var versionWanted = EntryFormat.oldest
     package init() {}
 
-    /// Limit of a received state: the limit of keys and values, and 1 GiB for history and for writes under way when
+    /// Limit of a received state: the limit of keys and values, and 1 GiB for history and for writes in flight when
     /// that was reached.
     package var snapshotBytesMax: Int {
         let (sum, isTooMuch) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)
@@ -120,7 +120,7 @@ package struct ReplicaLimits: Hashable, Sendable {
 package struct ChangeCounts: Hashable, Sendable {
     package var puts: UInt64 = 0
     package var deletes: UInt64 = 0
-    /// With more than one change.
+    /// The number of transactions with more than one change.
     package var transactions: UInt64 = 0
     package init() {}
 
@@ -137,17 +137,17 @@ package struct ReplicaCore: Sendable {
     package internal(set) var raft: RaftCore
     package internal(set) var state: StateMachine
     var hub = WatchHub()
-    /// The shell's monotonic clock, as last told.
+    /// The last reported value of the shell's monotonic clock.
     private var told: Int64
     /// Milliseconds that this process has run, for all timeouts and for log time.
     var now: Int64
     var lastTick: Int64
-    /// The ticks that the shell may skip while it rests; 1 when it does not rest.
+    /// The ticks that an idle shell may sleep through; 1 when it is not idle.
     private var ticksToRest = 1
     private var lateness: Lateness
     var output = ReplicaOutput()
     var proposals: ProposalTable
-    /// From other peers, to be appended once the shell has reported the time.
+    /// Proposals that other peers forwarded. They are appended once the shell has reported the time.
     var incoming: [(peer: PeerID, list: [ForwardedProposal])] = []
     var reads = ReadTable()
     var duties: LeaderDuties
@@ -158,21 +158,21 @@ package struct ReplicaCore: Sendable {
     var staged: StateMachine?
     var installing: SaveID?
     var committed = CommittedEntries()
-    /// Entries, visited keys, changes and notices of this output.
+    /// The work done for the current output, counted as for `applyWorkMax`.
     var appliedWork = 0
     var lastTransfer: UInt64
     var agreement = StateAgreement()
     /// How often another state replaced this replica's own.
     package internal(set) var statesInstalled = 0
-    /// The state database was given all changes up to here.
+    /// The index up to which changes were handed to the state database.
     var toldState: LogIndex
     var reported: ActingRole?
-    /// Since when there is no leader, as far as this peer knows; nil while there is one.
+    /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
     /// Members of the first configuration, until the directory has them.
     let initialMembers: [Member]
     var versions: VersionAgreement
-    /// For a witness: the members' addresses as others told them, and the log index of that list.
+    /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var toldMembers: (index: LogIndex, members: [Member])?
     var shortage = DiskShortage()
     var troubles = TroubleReports()
@@ -181,8 +181,8 @@ package struct ReplicaCore: Sendable {
     package internal(set) var awaitsState: Bool
 
     /// `seed` must differ from boot to boot. `state` is the one on disk at `restored.snapshot`; if it is damaged,
-    /// nothing is served before another one has been fetched. `awaitsState`: `state` has only the members, and
-    /// `stateRead` brings the rest. `understands`: the newest version of entries.
+    /// nothing is served before another one has been fetched. With `awaitsState`, `state` has only the members, and
+    /// `stateRead` brings the rest. `understands` is the newest supported version of entries.
     package init(
         id: PeerID, settings: RaftSettings, limits: ReplicaLimits, restored: Restored, state: StateMachine,
         initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, awaitsState: Bool = false,
@@ -220,7 +220,7 @@ package struct ReplicaCore: Sendable {
         if raft.configuration.allVoters == [id] { startAlone() }
     }
 
-    /// No other member can lead: this one does not wait for the election timeout.
+    /// Campaigns without waiting for the election timeout. For a member that is the only one that can lead.
     private mutating func startAlone() {
         for _ in 0...raft.settings.electionTicksMax where raft.leadership.role == .follower { raft.tick() }
     }
@@ -260,15 +260,15 @@ package struct ReplicaCore: Sendable {
 
     package var view: KVView { state.view }
     package var watchCount: Int { hub.count }
-    /// Committed entries that are not applied yet.
+    /// The number of committed entries that are not applied yet.
     package var lag: UInt64 { raft.commitIndex.distance(after: state.appliedIndex) }
-    /// Notices to watchers in the next output.
+    /// The number of notices to watchers in the next output.
     package var noticesGathered: Int { output.notices.count }
     /// The members of the last applied configuration: no election can undo it.
     package var committedConfiguration: Configuration {
         raft.configuration(at: state.appliedIndex) ?? raft.configuration
     }
-    /// This program is too old for what the cluster writes.
+    /// Whether this program is too old for the entries that the cluster writes.
     package var isOutdated: Bool { versions.fault != nil }
     /// Why this replica has stopped.
     package var fault: String? { raft.fault ?? versions.fault }
@@ -288,41 +288,41 @@ package struct ReplicaCore: Sendable {
         return known.values.sorted { $0.id < $1.id }
     }
 
-    /// The most that one clock report adds: during a longer silence the process slept or its clock jumped, and no
-    /// client could be served.
+    /// The limit on the time that one clock report can add. In a longer gap the process was suspended or its clock
+    /// jumped, so it could not serve clients.
     package static let silenceMillisecondsMax: Int64 = 1000
 
-    /// A timeout ends before the rest that the shell was granted: the shell must ask again.
+    /// Whether a timeout now expires before the granted sleep ends. The shell must then call `rest` again.
     package var restsTooLong: Bool { calmTicks < ticksToRest }
 
     private var calmTicks: Int {
         guard pendingCount == 0, senders.isEmpty, receiver == nil, !isQuarantined else { return 1 }
-        // Only a part of a longer silence shortens a promise.
+        // A long gap between clock reports counts only in part toward the expiry of a promise.
         return raft.settings.leaseReads ? min(raft.restTicks, raft.settings.leaseMarginTicks) : raft.restTicks
     }
 
-    /// A member that runs late by this much takes a multiple of it longer before it takes another one for dead: the
-    /// leader's heartbeat waits for the processor several times on its way, and the next time may be worse.
+    /// An overloaded member extends its election timeout by this multiple of its own scheduling delay. A heartbeat
+    /// waits for the CPU several times on its way, and the next delay may be worse.
     private static let patienceFactor: Int64 = 4
 
-    /// Late ticks that are made up for even when the shell was granted no rest.
+    /// The number of missed ticks that are replayed in addition to those of a granted sleep.
     private static let lateTicksMax = 3
 
-    /// For an idle shell: the milliseconds for which it need not report the time. If something happens before that, it
-    /// calls `wake` first.
+    /// Returns how many milliseconds an idle shell may sleep without reporting the time. If input arrives earlier, the
+    /// shell calls `wake` first.
     package mutating func rest() -> Int64 {
         ticksToRest = calmTicks
         return max(1, lastTick + Int64(ticksToRest) * limits.tickMilliseconds - now)
     }
 
-    /// To be called before the inputs that end a rest: the time until now passed before them. No timeout ends by this.
+    /// Call this before the inputs that end a sleep, so that they get the current time. It fires no timeouts.
     package mutating func wake(at time: Int64) {
         guard ticksToRest > 1 else { return }
         pass(to: time)
         tick(atMost: ticksToRest - 1)
     }
 
-    /// Time passed. To be called after inputs and before `takeOutput`: appended entries get this time.
+    /// Advances the clock. Call it after the inputs and before `takeOutput`, because appended entries get this time.
     package mutating func advance(to time: Int64) {
         // A lease that holds at this moment may serve the reads that came before it.
         if raft.settings.leaseReads { dispatchReads() }
@@ -348,8 +348,8 @@ package struct ReplicaCore: Sendable {
         told = time
     }
 
-    /// Makes up for the ticks of a rest and a few more. If even more are missing, this process was frozen: it makes up
-    /// for the few only, so that it hears the other members before it campaigns.
+    /// Replays the ticks of a sleep and a few more. If more are missing, the process was frozen. It then replays only
+    /// those few, so that it hears from the other members before it campaigns.
     @discardableResult
     private mutating func tick(atMost most: Int) -> Int {
         lateness.note(planned: lastTick + Int64(ticksToRest) * limits.tickMilliseconds, now: now)

@@ -1,6 +1,6 @@
-// The whole state as a sequence of pieces, and back. The sender walks an immutable snapshot with a cursor, so that no
-// second copy of the state is ever made; the receiver builds a new state beside its old one and swaps when the last
-// piece has come.
+// Serializes the whole state as a sequence of chunks, and rebuilds it. The sender walks an immutable snapshot with a
+// cursor, so it never copies the state. The receiver builds a new state beside its old one, and switches after the last
+// chunk.
 import Raft
 
 /// Makes the pieces.
@@ -14,7 +14,7 @@ package struct SnapshotSource: Sendable {
     private var hasHead = false
     package private(set) var isDone = false
 
-    /// `pieceBytes`: a piece is full when it has so many.
+    /// `pieceBytes` is the size at which a piece is full.
     package init(_ state: StateMachine, pieceBytes: Int = ReplicaLimits().snapshotPieceBytes) {
         self.state = state
         self.pieceBytes = pieceBytes
@@ -77,7 +77,7 @@ package struct SnapshotSink: Sendable {
     private var members: [Member] = []
     private var history: [RevisionEvents] = []
 
-    /// `bytesMax`: of all pieces together.
+    /// `bytesMax` limits the size of all pieces together.
     package init(bytesMax: Int = .max) { self.bytesMax = bytesMax }
 
     package mutating func add(_ piece: [UInt8]) throws(DecodeError) {
@@ -98,7 +98,7 @@ package struct SnapshotSink: Sendable {
         }
     }
 
-    /// nil: the head is missing, or its counters are impossible.
+    /// The state that was read; nil if the snapshot's head is missing or its counters are impossible.
     package func finish() -> StateMachine? {
         guard var counters, counters.isPossible else { return nil }
         counters.clusterVersion = clusterVersion

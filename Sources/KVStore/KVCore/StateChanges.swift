@@ -1,5 +1,5 @@
-// The changes that the state database lacks: whole revisions, changed leases and sessions, and the present counters.
-// One value is one transaction on disk, so that `applied` is never there without its effects.
+// A batch of changes that are not yet in the state database: whole revisions, changed leases and sessions, and the
+// current counters. Each batch is one SQLite transaction, so the applied index is never stored without its effects.
 import Raft
 
 /// One write of the state database.
@@ -7,7 +7,7 @@ package struct StateChanges: Sendable {
     /// The index that these changes follow on: a database that lacks entries up to it would have a gap.
     package var after = LogIndex.zero
     package var events: [RevisionEvents] = []
-    /// nil: the lease ended.
+    /// The changed leases; `lease` is nil for one that ended.
     package var leases: [(id: LeaseID, lease: Lease?)] = []
     package var sessions: [(client: ClientID, session: Session?)] = []
     package var members: [Member] = []
@@ -21,7 +21,7 @@ package struct StateChanges: Sendable {
     package init() {}
 }
 
-/// The single numbers of the state.
+/// The scalar fields of the state.
 package struct StateCounters: Hashable, Sendable {
     package var applied = EntryID.zero
     package var revision = Revision(1)
@@ -30,7 +30,7 @@ package struct StateCounters: Hashable, Sendable {
     package var clusterVersion = EntryFormat.oldest
     package init() {}
 
-    /// No store gets this far.
+    /// The highest valid revision, which no real store reaches.
     package static let revisionMax = Revision(1 << 62)
 
     /// Whether a real store can have these counters.
@@ -54,7 +54,7 @@ extension StateMachine {
     /// How many revisions wait to be written.
     package var unsavedRevisions: Int { unsaved.events.count }
 
-    /// Everything since the last call.
+    /// Returns the changes since the last call.
     package mutating func takeChanges() -> StateChanges {
         var changes = unsaved
         unsaved = StateChanges()
@@ -105,7 +105,8 @@ extension StateMachine {
         discardChanges()
     }
 
-    /// Only an unbroken run of revisions up to the current one is of use.
+    /// Rebuilds the event window from stored history. Only a contiguous run of revisions that ends at the current one
+    /// is used.
     private mutating func restoreWindow(_ history: [RevisionEvents]) {
         var first = history.count
         var expected = revision

@@ -1,11 +1,11 @@
-// Which members have a wrong state, known at every member. A member that knows it of itself tells the leader. The
-// leader tells all members, and also when no majority agrees on a state. As with disk space, none of this is in the
-// log: a report holds for three seconds.
+// Tells every member which members have a corrupt state. A member reports its own corruption to the leader. The leader
+// broadcasts the list, and whether the states lack a majority. The reports are not in the Raft log; each expires after
+// three seconds.
 import Raft
 
 /// The known wrong states.
 package struct StateTroubles: Hashable, Sendable {
-    /// Ascending.
+    /// The members whose state is wrong, in ascending order.
     package var wrong: [PeerID]
     /// No majority agrees on a state: some are wrong, and it is unknown which.
     package var isUndecided: Bool
@@ -17,7 +17,7 @@ package struct StateTroubles: Hashable, Sendable {
 
     package var isEmpty: Bool { wrong.isEmpty && !isUndecided }
 
-    /// A member knows its own state best.
+    /// A member's own knowledge overrides reports about it.
     fileprivate mutating func set(_ peer: PeerID, isWrong: Bool) {
         guard wrong.contains(peer) != isWrong else { return }
         wrong.removeAll { $0 == peer }
@@ -29,9 +29,9 @@ package struct StateTroubles: Hashable, Sendable {
 struct TroubleReports: Sendable {
     static let tellMilliseconds: Int64 = 1000
     static let freshMilliseconds = 3 * tellMilliseconds
-    /// As a leader: members that reported their own state as wrong, and until when that holds.
+    /// On the leader: the members that reported their own state as wrong, and when each report expires.
     private var others: [PeerID: Int64] = [:]
-    /// As a follower: the leader's report, and until when that holds.
+    /// On a follower: the leader's latest report.
     private var heard = StateTroubles()
     private var heardUntil = Int64.min
     /// The last report that was sent, and when.
@@ -53,7 +53,7 @@ struct TroubleReports: Sendable {
 
     func fromLeader(at now: Int64) -> StateTroubles { now < heardUntil ? heard : StateTroubles() }
 
-    /// Leadership changed: everything is reported again.
+    /// Forgets the reports after a change of leadership, so that everything is reported again.
     mutating func forget() {
         others = [:]
         (told, toldAt) = (StateTroubles(), .min)

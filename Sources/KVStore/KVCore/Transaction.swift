@@ -1,6 +1,5 @@
-// Requests of the store's clients: reads and writes of keys, guarded by comparisons, all in one transaction (etcd v3's
-// model). These are values: they are encoded into a Raft entry, applied by `StateMachine` on every peer alike, and
-// answered with a `TxnResult`.
+// The store's request types, following etcd v3: a transaction of reads and writes, guarded by comparisons. A
+// transaction is encoded into a Raft entry, applied by `StateMachine` on every member, and answered with a `TxnResult`.
 
 import Glibc
 
@@ -35,7 +34,7 @@ package struct KeyRange: Hashable, Sendable {
     package static func only(_ key: Key) -> KeyRange { KeyRange(lower: key, upper: Key(key.bytes + [0])) }
 }
 
-/// Names a lease; 0 = none.
+/// The ID of a lease; 0 means no lease.
 package struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: Int64
     package init(rawValue: Int64) { self.rawValue = rawValue }
@@ -128,7 +127,8 @@ package struct PutRequest: Hashable, Sendable {
     package var value: [UInt8]
     package var lease: LeaseID
     package var returnPrevious: Bool
-    /// Keep the value (or lease) that the key has; refused when the key is absent.
+    /// Whether the key keeps its current value; `keepsLease` does the same for its lease. With either, the request is
+    /// refused if the key is absent.
     package var keepsValue: Bool
     package var keepsLease: Bool
 
@@ -150,15 +150,15 @@ package struct RangeRequest: Hashable, Sendable {
     package enum SortTarget: UInt8, Sendable { case key, version, createRevision, modRevision, value }
     package enum SortOrder: UInt8, Sendable { case none, ascending, descending }
     package var range: KeyRange
-    /// At most so many; 0 = all.
+    /// The maximum number of records; 0 for no limit.
     package var limit: Int64
-    /// nil = now.
+    /// The revision to read; nil for the current one.
     package var revision: Revision?
     package var sortTarget: SortTarget
     package var sortOrder: SortOrder
     package var keysOnly: Bool
     package var countOnly: Bool
-    /// Bounds on revisions; nil = none.
+    /// Filters on the records' revisions; nil for no filter.
     package var modRevisions: ClosedRange<Int64>?
     package var createRevisions: ClosedRange<Int64>?
 
@@ -176,7 +176,7 @@ package struct RangeRequest: Hashable, Sendable {
     }
 }
 
-/// Comparisons, and what is done when all hold (`success`) or not (`failure`); atomic.
+/// An atomic transaction: if all comparisons hold, `success` runs, and otherwise `failure`.
 package struct Txn: Hashable, Sendable {
     package var compares: [Compare]
     package var success: [Op]

@@ -1,5 +1,5 @@
-// Reads whole files from a disk that may fail. An unreadable part counts as damage, like an altered one: it reads as
-// zeros, a page at a time, and the caller learns how many bytes that were.
+// Reads whole files from a disk that may have bad sectors. An unreadable page is returned as zeros, and the caller
+// learns how many bytes were lost.
 import Glibc
 
 /// Reads as `pread` does; tests let it fail.
@@ -13,7 +13,7 @@ enum FileReading {
     /// True for the errors of lost data: from the device, or from the file system's own checksums.
     static func isLoss(_ code: Int32) -> Bool { code == EIO || code == EUCLEAN || code == EBADMSG }
 
-    /// Up to `count` bytes from the front, zeros behind the end of the file; and how many of them could not be read.
+    /// Reads up to `count` bytes from the start of a file, padded with zeros. Also returns how many were unreadable.
     static func bytes(
         of descriptor: Int32, _ path: String, count: Int, _ read: ReadCall
     ) throws(DiskError) -> (bytes: [UInt8], lost: Int) {

@@ -1,6 +1,6 @@
-// The mark: how far the log was once durably saved, kept in a file apart from the log. It is written after a save, so
-// it may lag but never lead; a log that ends below it was damaged, not short, and its owner must not vote until it has
-// fetched what it lost.
+// The file `raft.mark`, which records how far the Raft log was durably saved. It is written after the log, so it may
+// lag behind the log but is never ahead of it. A log that ends before the mark has therefore lost entries, and the
+// member must not vote until it has fetched them again.
 import Glibc
 import KVCore
 import Raft
@@ -16,7 +16,7 @@ package struct LogMark: Hashable, Sendable {
 extension LogMark {
     package static let bytes = 48
 
-    /// nil: torn, altered, or never written.
+    /// Decodes a mark; nil if it is torn, altered or was never written.
     package init?(decoding bytes: [UInt8]) {
         guard bytes.count == Self.bytes else { return nil }
         var reader = ByteReader(bytes)
@@ -66,7 +66,7 @@ final class LogMarkFile: Sendable {
         return call(descriptor, &bytes, bytes.count, 0) == bytes.count ? bytes : nil
     }
 
-    /// True when the mark cannot be read: then a damaged log cannot be told from a whole one.
+    /// Whether the mark is unreadable. A damaged log then cannot be distinguished from an intact one.
     func isLost() throws(DiskError) -> Bool {
         var byte: UInt8 = 0
         while call(descriptor, &byte, 1, 0) < 0 {
@@ -76,7 +76,7 @@ final class LogMarkFile: Sendable {
         return false
     }
 
-    /// `isSynced`: before a truncation it must be durable.
+    /// Pass `isSynced` before truncating the log: the mark must be durable first.
     func write(_ bytes: [UInt8], isSynced: Bool) throws(DiskError) {
         guard pwrite(descriptor, bytes, bytes.count, 0) == bytes.count else { throw LogSegment.error(path) }
         if isSynced, fdatasync(descriptor) != 0 { throw .failed("\(path): fdatasync: errno \(errno)") }

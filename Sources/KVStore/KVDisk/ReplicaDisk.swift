@@ -1,12 +1,12 @@
-// A replica's storage at start: the directory is locked, log and state database are opened and read, and Raft continues
-// from both together. A member with a damaged log does not vote until it has caught up. A damaged state is fetched from
-// other members, or rebuilt from a log that still has all entries: votes and acknowledgements need only the log.
+// Opens a replica's storage at startup: locks the directory, reads the log and the state database, and combines them
+// for Raft. A member with a corrupt log does not vote until it has caught up. A corrupt state is fetched from other
+// members, or rebuilt if the log still has all entries; voting needs only the log.
 import KVCore
 import Raft
 
 /// The opened storage of one replica.
 package struct ReplicaDisk: Sendable {
-    /// Keeps the lock; nil in simulations, which run on twins of the files.
+    /// Holds the directory's lock; nil in simulations, which use fake files.
     private let directory: DataDirectory?
     package let log: LogStore
     package let found: FoundState
@@ -19,12 +19,12 @@ package struct ReplicaDisk: Sendable {
     package var isStateRemade: Bool { found.isRemade }
     package var isNew: Bool { found.isNew }
 
-    /// To be called when the member has caught up and that is durable.
+    /// Removes the mark of a new member. Call it once the member has durably caught up.
     package func forgetNewborn() throws(DiskError) { try directory?.forgetNewborn() }
 
-    /// `initial`: the members of a new cluster; used only when the directory is empty. `cluster`: the one that the
-    /// state must belong to. `mayHaveBeen`: a new cluster can elect a leader without this member, so an empty log may
-    /// mean a lost disk. `reading`: how the log and its mark are read.
+    /// Opens a data directory. `initial` lists the members of a new cluster, and is used only if the directory is
+    /// empty. The state must belong to `cluster`. `mayHaveBeen` says that a new cluster can elect a leader without this
+    /// member, so an empty log may mean a lost disk. `reading` reads the log and its mark.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil
@@ -34,7 +34,8 @@ package struct ReplicaDisk: Sendable {
         ).whole()
     }
 
-    /// On any files: what every start does. `anew`: an empty state database in place of a file that cannot be read.
+    /// The startup logic, on real or simulated files. `anew` creates an empty state database in place of an unreadable
+    /// file.
     package init(
         _ state: StateStore, initial: Configuration, anew: (() throws(DiskError) -> StateStore)? = nil,
         medium: () throws(DiskError) -> any LogMedium
@@ -43,7 +44,7 @@ package struct ReplicaDisk: Sendable {
         try self.init(opened, try FoundState(state, opened.found, initial: initial, anew: anew))
     }
 
-    /// Log and state, each read before.
+    /// Combines a log and a state that were already read.
     package init(
         _ opened: (log: LogStore, found: LogStore.Found), _ state: FoundState, directory: DataDirectory? = nil
     ) throws(DiskError) {

@@ -1,7 +1,6 @@
-// The data directory of a replica with its log open. A member that was here before can vote and acknowledge entries
-// from then on, and reads its state meanwhile, which takes seconds when it is large. The state is read first where the
-// log alone is not enough: for a new member, a single one, one that does not know the others, and one whose `raft.mark`
-// cannot be read.
+// A replica's data directory with the log opened but the state not yet loaded. A restarting member can vote and
+// acknowledge entries while it loads its state, which may take seconds. The state is loaded first if the member is new,
+// is the only one, does not know the others, or cannot read `raft.mark`.
 import KVCore
 import Raft
 
@@ -15,7 +14,7 @@ package struct ReplicaFolder: Sendable {
     private let found: LogStore.Found
     package let log: LogStore
 
-    /// As `ReplicaDisk(path:)`.
+    /// Opens the directory. The parameters are those of `ReplicaDisk(path:)`.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil
@@ -39,7 +38,7 @@ package struct ReplicaFolder: Sendable {
         return start
     }
 
-    /// Takes longer the larger the state is. `isWanted` is asked now and then; when it returns false, reading ends.
+    /// Takes longer the larger the state is. `isWanted` is asked periodically; when it returns false, reading ends.
     package func readState(isWanted: @escaping @Sendable () -> Bool = { true }) throws(DiskError) -> FoundState {
         let state = try StateStore.openOrStandIn(
             path: directory.statePath, cluster: cluster, members: members, isWanted: isWanted)
@@ -79,15 +78,15 @@ package struct ReplicaStart: Sendable {
     package var restored: Restored
     /// The state as on disk; while it is not read yet, only the members and their addresses.
     package let machine: StateMachine
-    /// nil: the state is read while the replica already takes part.
+    /// The loaded state; nil if it is loaded in the background while the replica already takes part in Raft.
     package let state: FoundState?
 
     package init(_ disk: ReplicaDisk) {
         (restored, machine, state) = (disk.restored, disk.machine, disk.found)
     }
 
-    /// Starts from the log alone, before it is known how far entries are applied. nil: the log is new, the members are
-    /// not known, or no other member could lead meanwhile.
+    /// Starts from the log alone, before the applied index is known. Returns nil if the log is new, the members are
+    /// unknown, or no other member could lead meanwhile.
     package init?(_ log: LogStore, _ found: LogStore.Found, _ copy: MembersCopy) throws(DiskError) {
         guard !found.isNew, !copy.configuration.voters.isEmpty,
             (found.configuration ?? copy.configuration).allVoters.count > 1

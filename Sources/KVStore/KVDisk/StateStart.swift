@@ -1,13 +1,13 @@
-// Decides where a replica begins, from the contents of state database and log. Without a usable state it begins at the
-// log's base, with the members of the copy. Without a copy it knows no members until a leader comes: it never
-// campaigns, but votes and acknowledges as its log allows.
+// Decides from which point a replica starts, given its state database and log. Without a usable state it starts at the
+// beginning of the log, with the members from `MembersCopy`. Without that copy it knows no members until a leader
+// contacts it: it never campaigns, but still votes and acknowledges entries.
 import KVCore
 import Raft
 
 struct StateStart {
     private(set) var machine = StateMachine()
     private(set) var configuration = Configuration.empty
-    /// Why another state is needed.
+    /// The damage that makes it necessary to fetch another state, if any.
     private(set) var damage: String?
     /// The state is rebuilt from the log's beginning, and replaces the contents of the database.
     private(set) var isRemade = false
@@ -51,8 +51,8 @@ struct StateStart {
         try settle(copy?.configuration, initial, text)
     }
 
-    /// Rebuilds the state if the log has all entries. Otherwise a single member is refused, since no other one has the
-    /// state. `told`: the members, from the database or its copy.
+    /// Rebuilds the state if the log has all entries. Otherwise a single member refuses to start, because no other
+    /// member has the state. `told` is the membership from the database or its copy.
     private mutating func settle(
         _ told: Configuration?, _ initial: Configuration, _ text: String
     ) throws(DiskError) {

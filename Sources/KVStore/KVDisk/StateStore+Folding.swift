@@ -1,18 +1,18 @@
-// The table of records lags behind the history: a put appends one row, and the page of its key is written once for all
-// changes since the last time. A row tells up to which revision the table is complete. At start the revisions after
-// that are applied to it, so they must not be trimmed before.
+// Updates the table of current records lazily ("folding"). A put only appends a row to the history table. The records
+// table is brought up to date later, so each of its pages is written once for many changes. One row stores the revision
+// up to which it is complete. Later revisions are replayed at startup, so they must not be trimmed from the history.
 import KVCore
 
 /// The changes that the table of records still lacks.
 struct Folding {
     static let keysMax = 32_768
-    /// The most writes between two updates of the table, so that a start has little to apply.
+    /// The maximum number of writes between two updates of the table, so that a start has little to replay.
     static let writesMax = 16
     /// The table of records holds everything through here.
     private(set) var folded = Revision(1)
     /// The history holds everything through here.
     private(set) var written = Revision(1)
-    /// nil: the key is gone.
+    /// The changed records by key; nil for a deleted key.
     private(set) var pending: [Key: KeyValue?] = [:]
     private var writes = 0
 
@@ -31,7 +31,7 @@ struct Folding {
         for event in item.events { pending[event.current.key] = .some(event.kind == .put ? event.current : nil) }
     }
 
-    /// `needs`: history below this revision is about to be removed.
+    /// Whether the table must be updated now. History below `revision` is about to be removed.
     func isDue(needs revision: Revision) -> Bool {
         pending.count >= Self.keysMax || writes >= Self.writesMax || revision.rawValue &- 1 > folded.rawValue
     }
@@ -69,8 +69,8 @@ extension StateStore {
             .run()
     }
 
-    /// At start: brings records to a revision. `isFolded`: the table already has that revision, and records it from now
-    /// on.
+    /// At startup: brings records to a revision. `isFolded`: the table already has that revision, and records it from
+    /// now on.
     func replay(
         onto records: inout OrderedTree, through revision: Revision, isFolded: Bool
     ) throws(DiskError) -> Folding {

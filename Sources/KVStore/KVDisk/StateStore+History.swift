@@ -18,7 +18,7 @@ extension StateStore {
         }
     }
 
-    /// The same revisions as stored bytes.
+    /// The revisions in this range of the history, as stored bytes.
     package func encodedHistory(after: Revision, through: Revision) throws(DiskError) -> [EncodedRevision] {
         try rows(after, through) { (row, parts) throws(DiskError) in
             let item = try parts.whole(try encodedRevision(row))
@@ -54,7 +54,7 @@ extension StateStore {
 }
 
 extension StateStore {
-    /// All revisions up to this one are written, as far as this member ever had them.
+    /// All revisions up to this one that this member ever had are written.
     package var writtenRevision: Revision { guarded.withLock { $0.folding.written } }
 
     /// The times of revisions after this one, in order, and the last time before them, which also holds for this one.
@@ -89,7 +89,7 @@ extension StateStore {
     }
 }
 
-/// The further rows of large revisions. Nearly every store has none, and then nothing is looked up.
+/// The continuation rows of large revisions. Most stores have none, and then no lookup is made.
 struct HistoryParts {
     private let store: StateStore
     private let isEmpty: Bool

@@ -1,5 +1,5 @@
-// Loads the state database at start: all of it is read and compared with its checksums. Damage is reported, and another
-// state is fetched; only a database of another cluster or of a newer program is refused.
+// Loads the state database at startup: all of it is read and compared with its checksums. Damage is reported, and
+// another state is fetched; only a database of another cluster or of a newer version is refused.
 import KVCore
 import Raft
 import Synchronization
@@ -39,7 +39,7 @@ extension StateStore {
     private func read() throws(DiskError) -> Found {
         let (damage, schema) = guarded.withLock { ($0.damage, $0.schema) }
         if let damage { return .unknown(damage) }
-        // The verdict comes first: an unreadable file also fails the checks below, in many ways.
+        // The recorded damage is checked first: an unreadable file would also fail the checks below, in many ways.
         let verdict = try verdict()
         if verdict == .unreadable { database.isUnreadable = true }
         if let name = schema.altered { return .unknown("state.sqlite: the schema of its table \(name) was altered") }
@@ -145,7 +145,7 @@ extension StateStore {
         return history.reversed()
     }
 
-    /// The counters with what belongs to them; checked against the whole row where it has a checksum.
+    /// The encoded counters from the `meta` row. If the row has a checksum, the whole row is verified.
     private func numbers(of meta: Statement, isSummed: Bool) throws(DiskError) -> [UInt8] {
         let bytes = meta.bytes(1)
         guard isSummed else { return bytes }
@@ -186,7 +186,7 @@ extension StateStore {
 }
 
 extension ByteReader {
-    /// Earlier programs wrote neither the hash nor the cluster.
+    /// Decodes the counters, the hash and the cluster ID. Earlier versions wrote neither of the last two.
     fileprivate mutating func countersHashAndCluster() throws(DecodeError) -> (StateCounters, UInt64?, UInt64?) {
         var counters = try stateCounters()
         guard !isAtEnd else { return (counters, nil, nil) }
@@ -198,7 +198,7 @@ extension ByteReader {
 }
 
 extension StateMachine {
-    /// Only the counters and the members.
+    /// A state with only the counters and the members.
     init(_ counters: StateCounters, _ members: [Member]) {
         self.init(
             counters: counters, records: OrderedTree(), leases: [], sessions: [], members: members, history: [])

@@ -1,5 +1,5 @@
-// The tables of the state database. Their text is compared at start: a missing or altered table is damage, which
-// otherwise only a later write would find. Tables that earlier programs did not have are added.
+// The SQL schema of the state database. It is verified at startup, so that a missing or altered table is found before
+// the first write. Tables that earlier versions lacked are added.
 
 extension StateStore {
     private static let tables: [(name: String, body: String)] = [
@@ -35,7 +35,7 @@ extension StateStore {
         var isNew: Bool { missing.count == StateStore.tables.count }
     }
 
-    /// Makes the tables of a new database; tells which are missing in another one.
+    /// Creates the tables of a new database. For an existing one, reports which are missing or altered.
     static func prepareTables(_ database: Database) throws(DiskError) -> Schema {
         let known = try database.prepare("SELECT name, sql FROM sqlite_master WHERE type = 'table'")
         var found: [[UInt8]: [UInt8]] = [:]

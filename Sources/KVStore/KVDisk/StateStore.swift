@@ -1,7 +1,7 @@
-// The applied state on disk: every record, the history of kept revisions, leases, sessions, members, and how far the
-// log was applied, always in one transaction with its effects. It follows memory in batches and is synced by
-// checkpoints only; the table of records follows the history later still (see StateStore+Folding); changes that a power
-// cut removes are applied again from the log, which is never compacted beyond a checkpoint.
+// The applied state on disk, in SQLite: records, retained history, leases, sessions, members and the applied log index.
+// The index is always written in the same transaction as its effects. Changes are written in batches and synced only by
+// checkpoints. After a power cut the lost ones are replayed from the Raft log, which is never compacted beyond a
+// checkpoint. See also `StateStore+Folding.swift`.
 import KVCore
 import Raft
 import Synchronization
@@ -15,7 +15,7 @@ package final class StateStore: Sendable {
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
-        /// As found at start.
+        /// The database schema as it was found at startup.
         var schema = Schema()
         /// The members as of the last write, and as the copy has them.
         var present: MembersCopy?
@@ -33,14 +33,15 @@ package final class StateStore: Sendable {
     /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
     let reusable = Atomic<Int>(0)
 
-    /// The cluster to which the state belongs; written with it, and compared at start. nil: not known here.
+    /// The cluster that the state belongs to; nil if it is not known here. It is written with the state and compared at
+    /// startup.
     let cluster: UInt64?
     let members: (any MembersMedium)?
     /// Asked while the database is read; reading ends when it returns false.
     let isWanted: @Sendable () -> Bool
 
-    /// Throws `.damaged` when the file is no database at all. `vfs`: in simulations, SQLite's name for a twin of the
-    /// files.
+    /// Opens the database. Throws `.damaged` if the file is not a database at all. In simulations, `vfs` names the
+    /// SQLite VFS that simulates the files.
     package init(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -66,8 +67,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// A file that is no database is not touched: an empty store stands in for it until it is known whether this member
-    /// can get its state elsewhere.
+    /// Opens the database. A file that is not a database is left untouched: an empty store stands in for it until it is
+    /// known whether this member can get its state elsewhere.
     static func openOrStandIn(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -88,8 +89,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// One transaction. Changes that are not newer than what is there are ignored: a snapshot overtook them. Those that
-    /// do not follow on what is there are refused.
+    /// Writes the changes in one transaction. Changes that are older than the stored state are ignored, because a
+    /// snapshot has overtaken them. Changes that would leave a gap are refused.
     package func write(_ changes: StateChanges) throws(DiskError) {
         try recordingDamage { guarded throws(DiskError) in
             guard changes.counters.applied.index > guarded.applied else { return }
@@ -114,7 +115,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// Everything written is synced when this returns. Returns the applied index.
+    /// Syncs everything that was written, and returns the applied index.
     package func checkpoint() throws(DiskError) -> LogIndex {
         try locked { guarded throws(DiskError) in
             try copyMembers(&guarded)
@@ -154,7 +155,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// `Mutex` passes typed errors through only when told so.
+    /// Runs `body` under the lock. The error travels in a `Result`, to keep its type.
     func locked<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         let result: Result<T, DiskError> = guarded.withLock { guarded in
             do throws(DiskError) { return .success(try body(&guarded)) } catch { return .failure(error) }

@@ -1,9 +1,11 @@
-// At start the visible WAL may not be on the disk: after a failed sync the kernel treats the pages as written and shows
-// them to every process, and no later sync of the file writes them or reports the loss. A checkpoint would move them
-// into the database and sync that; after a power cut an older part of the WAL would come back and overwrite it. So the
-// process that saw the failure ends, and the next one writes the visible WAL again and syncs it, before SQLite reads a
-// byte. The database's own file does not need this: until its sync has succeeded, all its changes are in the WAL.
-// SQLite's facts: https://www.sqlite.org/fileformat2.html#the_write_ahead_log, https://www.sqlite.org/vfs.html
+// Rewrites and syncs SQLite's write-ahead log (WAL) at startup, before SQLite reads it.
+//
+// After a failed sync the kernel marks the pages as clean: they stay visible in the page cache, but no later sync
+// writes them or reports the loss. A checkpoint would copy them into the database; after a power cut, the older WAL on
+// disk would then overwrite the database. So a process that sees a failed sync exits, and the next one rewrites the
+// WAL. The database file needs no such care: until its sync succeeds, all its changes are also in the WAL.
+//
+// See https://www.sqlite.org/fileformat2.html#the_write_ahead_log and https://www.sqlite.org/vfs.html.
 import CSQLite
 import Glibc
 
@@ -12,8 +14,8 @@ struct WALRepetition {
     private static let frameHeadBytes = 24
     private static let magic: UInt32 = 0x377f_0682
     private static let pageBytesMax = 65_536
-    /// Bytes written at a time. SQLite's own files take less than 128 KiB at once, as no page is larger than half of
-    /// that.
+    /// The size of one write. SQLite's own file layer accepts less than 128 KiB at once, as no page is larger than half
+    /// of that.
     private static let pieceBytes = 64 << 10
 
     private let file: UnsafeMutablePointer<sqlite3_file>
@@ -77,7 +79,7 @@ struct WALRepetition {
         bytes[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    /// False: the file ends before.
+    /// Fills `bytes` from `offset`. Returns false if the file is too short.
     private func read(_ bytes: inout [UInt8], at offset: Int) throws(DiskError) -> Bool {
         let count = Int32(bytes.count)
         let code = bytes.withUnsafeMutableBytes { methods.xRead?(file, $0.baseAddress, count, Int64(offset)) }

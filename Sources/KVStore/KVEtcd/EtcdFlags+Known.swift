@@ -1,4 +1,4 @@
-// etcd's flags from 3.4 to 3.6, and their effect in `tern kv`. Data, not behaviour.
+// The table of etcd's flags from 3.4 to 3.6, and how `tern kv` treats each one.
 
 extension EtcdFlags {
     /// The handling of one flag.
@@ -7,8 +7,8 @@ extension EtcdFlags {
             case taken
             /// A switch that is on unless it is turned off.
             case takenWhenOff
-            /// Without effect: it tunes something that does not exist here, or asks for less strictness. Safe to
-            /// ignore.
+            /// The flag has no effect: it tunes something that does not exist here, or asks for less strictness. Safe
+            /// to ignore.
             case without
             /// Only etcd's default is accepted, which is also the behaviour here. Other values are refused: not
             /// supported, and unsafe to ignore.

@@ -1,5 +1,5 @@
-// The request of a kubelet's or a balancer's probe, read from its path and query with etcd's names. Pure: it selects
-// the checks and formats their results; the caller runs them.
+// Parses etcd's health probe requests (`/livez`, `/readyz`) and formats their responses. It selects the checks, and the
+// caller runs them. No I/O.
 import NetHTTP
 
 /// `/livez` and `/readyz`, whole or one check of them.
@@ -15,10 +15,10 @@ struct EtcdProbe: Sendable, Equatable {
     }
 
     var checks: [Check]
-    /// Also lists the checks that passed.
+    /// Whether the response also lists the checks that passed.
     var isVerbose: Bool
 
-    /// nil: there is no such probe.
+    /// Parses the probe from a request's path and query; nil if there is no such probe.
     init?(_ target: RequestTarget) {
         let parts = target.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
         let all: [Check]

@@ -1,9 +1,9 @@
-// The history that `--auto-compaction-mode` and `--auto-compaction-retention` ask to keep. Pure.
+// Parses `--auto-compaction-mode` and `--auto-compaction-retention` into a compaction policy. No I/O.
 import KVCore
 
 extension CompactionPolicy {
-    /// As etcd reads them: `periodic` with a duration (`90m`, `1h30m`) or hours (`8`), `revision` with a number; 0
-    /// keeps everything. nil: the values are invalid.
+    /// Parses etcd's flags: `periodic` with a duration (`90m`, `1h30m`) or hours (`8`), or `revision` with a number. A
+    /// retention of 0 keeps everything. Returns nil if the values are invalid.
     package init?(mode: String, retention: String) {
         switch mode {
         case "revision":

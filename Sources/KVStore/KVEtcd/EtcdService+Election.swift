@@ -1,5 +1,5 @@
-// The Election service: the oldest key below an election's name leads, and its value is what the leader proclaims.
-// Observers get every proclamation of the present leader; a slow one gets only the latest.
+// etcd's Election service. The oldest key under the election's name is the leader, and its value is the leader's
+// proclamation. Observers get every proclamation; a slow observer gets only the latest.
 import KVCore
 import KVReplica
 import NetGRPC
@@ -116,7 +116,8 @@ extension EtcdService {
         }
     }
 
-    /// Sends the proclamations of one leader until it ends, or waits for the first leader; false: the call is closed.
+    /// Sends the proclamations of the current leader until it ends, or waits for the first leader. Returns false if the
+    /// call is closed.
     private func tell(_ prefix: Key, _ call: GRPCServerCall, _ gate: ChangeGate) async -> Bool {
         let view = replica.view()
         guard let leader = EtcdService.first(prefix, view) else {

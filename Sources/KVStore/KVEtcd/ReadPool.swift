@@ -1,6 +1,6 @@
 // Threads for large reads: sorting, hashing or encoding many thousands of records on a client's event loop would delay
-// all other clients of that loop. There are few threads, so that readers leave processors to the replica; when too many
-// reads wait, further ones are refused.
+// all other clients of that loop. There are few threads, so that readers leave CPUs to the replica; when too many reads
+// wait, further ones are refused.
 import Glibc
 import KVCore
 import NIOPosix
@@ -10,7 +10,7 @@ import Synchronization
 enum ReadPool {
     /// A read that visits no more records than this runs on the caller's thread.
     static let lightMax = 1000
-    /// So many bytes cost about as much as one record.
+    /// The number of bytes that cost about as much as one record.
     static let recordBytes = 4096
     private static let threadCount = 2
     private static let waitingMax = 256
@@ -40,7 +40,7 @@ enum ReadPool {
         threads.submit { state in
             waiting.subtract(1, ordering: .relaxed)
             guard case .active = state else { return call.finish(EtcdStatus.stopped) }
-            // Applies to the present thread only, since 0 means that in Linux. A refusal by the system does no harm.
+            // On Linux, ID 0 means the calling thread only. If the call fails, no harm is done.
             _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
             if !call.isClosed { body() }
         }

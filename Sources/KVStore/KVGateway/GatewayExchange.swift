@@ -1,6 +1,6 @@
-// One request in JSON and its call. Answers are translated when the client can take them: until then they wait as the
-// service wrote them, and count for its limits on slow clients. Large ones are translated on another thread, so that
-// they do not delay the other clients of the event loop.
+// One JSON request and the gRPC call behind it. Responses are translated only when the client can accept them; until
+// then they count against the service's limits for slow clients. Large responses are translated on another thread, so
+// that they do not block the event loop.
 import KVEtcd
 import NIOCore
 import NetGRPC
@@ -16,7 +16,7 @@ final class GatewayExchange {
     /// The answer of a call that has one, until its status is known.
     private var whole: [UInt8]?
     private var hasBegun = false
-    /// A translation is under way, or the client must read first.
+    /// A translation is in progress, or the client must read first.
     private var isPaused = false
 
     init(_ route: GatewayRoute, _ response: any PlainResponse) {
@@ -113,7 +113,7 @@ extension GatewayRoute {
         }
     }
 
-    /// The same on another thread; `done` is called on the event loop.
+    /// Converts a response to JSON on another thread. `done` is called on the event loop.
     fileprivate func translate(
         _ message: [UInt8], then eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Result<[UInt8], ProtobufError>) -> Void

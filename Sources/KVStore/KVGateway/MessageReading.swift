@@ -1,9 +1,10 @@
-// JSON → protobuf, by the table of messages. Accepts what the JSON form of protobuf allows: both styles of names, numbers
-// as text, base64 of either alphabet. Unknown members are ignored, as etcd does. Pure.
+// Converts JSON to protobuf, using the message table. It accepts everything that protobuf's JSON mapping allows: both
+// spellings of field names, numbers as strings, and both base64 alphabets. Unknown fields are ignored, as in etcd. No
+// I/O.
 import API
 import Protobuf
 
-/// Why a text is no request; the sentence goes to the client.
+/// Why a request body is invalid. The message goes to the client.
 package struct GatewayRefusal: Error, Sendable, Hashable {
     package var message: String
 }
@@ -73,7 +74,8 @@ extension FormTable {
         }
     }
 
-    /// Larger numbers than 2⁵³ are not exact where JSON's numbers are floating-point.
+    /// Reads an integer from a JSON number or string. A floating-point number above 2⁵³ is rejected, because it is not
+    /// exact.
     private static func whole<Number: FixedWidthInteger>(_ json: JSON, as type: Number.Type) -> Number? {
         switch json {
         case .int(let value): Number(exactly: value)
@@ -83,7 +85,7 @@ extension FormTable {
         }
     }
 
-    /// Of both alphabets, with padding or without.
+    /// Decodes standard or URL-safe base64, with or without padding.
     private static func base64(_ text: String) -> [UInt8]? {
         if let bytes = Base64.bytes(text) { return bytes }
         var standard = text.replacing("-", with: "+").replacing("_", with: "/")

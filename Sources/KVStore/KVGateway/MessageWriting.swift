@@ -1,6 +1,6 @@
-// Protobuf → JSON text, in one pass and without a tree: answers can have a hundred thousand keys. Bytes are base64 and
-// 64-bit numbers are text, since JavaScript's numbers have 53 bits. The service writes the values of a field one after
-// the other and leaves out defaults; so does this. Pure.
+// Converts protobuf to JSON in one pass, without building a tree, because a response can have a hundred thousand keys.
+// Bytes become base64, and 64-bit numbers become strings. It relies on `EtcdService` writing the values of a repeated
+// field consecutively, and omits default values. No I/O.
 import API
 import Protobuf
 
@@ -17,7 +17,7 @@ extension FormTable {
         _ message: ProtobufReader, _ form: MessageForm, _ out: inout [UInt8]
     ) throws(ProtobufError) {
         var reader = message
-        /// The repeated field whose array is open; 0: none.
+        /// The number of the repeated field whose array is open; 0 if there is none.
         var open: UInt32 = 0
         var isFirst = true
         out.append(UInt8(ascii: "{"))
@@ -54,7 +54,7 @@ extension FormTable {
         }
     }
 
-    /// For texts without special characters.
+    /// Appends a quoted string. It must not contain characters that need escapes.
     private static func quote(_ text: String, _ out: inout [UInt8]) {
         out.append(UInt8(ascii: "\""))
         out += text.utf8

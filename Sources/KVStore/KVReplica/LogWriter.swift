@@ -1,6 +1,5 @@
-// Writes saves to the log: those that queued while the disk was busy are the next batch. A snapshot is installed before
-// the log is reset to it. A full disk is tried again (nothing was acknowledged); any other failure ends the process: it
-// is never retried.
+// The thread that writes the Raft log. Saves that queue up while the disk is busy form the next batch. A snapshot is
+// installed before the log is reset to it. On a full disk the write is retried; any other failure ends the process.
 import Glibc
 import KVCore
 import KVDisk
@@ -28,7 +27,7 @@ package final class LogWriter: Sendable {
     private let failed: @Sendable (DiskError) -> Void
     private let isAbandoned = Atomic<Bool>(false)
 
-    /// `state`: nil while it is being read; then `use` provides it.
+    /// `state` is nil while the database is being read; `use` provides it later.
     package init(
         log: LogStore, state: StateStore?, syncs: DurationHistogram,
         saved: @escaping @Sendable (SaveID, Int, Double) -> Void,
@@ -51,7 +50,7 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
-    /// Queued like a save: marks the present state as wrong, with all states that came before. A later one replaces it.
+    /// Queued like a save: marks the current state as wrong, with all states that came before. A later one replaces it.
     package func distrustState() { add(.distrust) }
 
     private func add(_ step: Step) {
@@ -78,8 +77,8 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// `isAbandoned`: queued saves are dropped, as in a crash. Does not wait for a full or hanging disk: its saves were
-    /// not acknowledged. Returns whether the thread has ended.
+    /// Stops the thread and returns whether it has ended. With `isAbandoned`, queued saves are dropped, as in a crash.
+    /// It does not wait for a full or hanging disk, whose saves were not acknowledged.
     package func end(isAbandoned: Bool) -> Bool {
         self.isAbandoned.store(isAbandoned, ordering: .relaxed)
         if thread.end(within: ReplicaLoop.endSeconds) { return true }
@@ -148,7 +147,7 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// False: the writer is abandoned.
+    /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned.
     private func waitForRoom() -> Bool {
         guard !isAbandoned.load(ordering: .relaxed) else { return false }
         usleep(200_000)
@@ -169,7 +168,7 @@ package final class LogWriter: Sendable {
 }
 
 extension Clock {
-    /// Time in which the machine slept counts: promises end meanwhile.
+    /// Monotonic milliseconds, including time in suspend: lease-read promises expire during that time too.
     static func milliseconds() -> Int64 { sinceBoot() / 1_000_000 }
     static func seconds() -> Double { Double(steady()) / 1e9 }
     /// The wall clock: for display, never to decide anything.

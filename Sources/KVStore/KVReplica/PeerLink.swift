@@ -1,6 +1,5 @@
-// The connection on which this replica sends to one peer: dialled, kept, and dialled again with back-off. It decides
-// nothing; it tells the transport's owner when a peer's process seems to be gone (reset, and the new connection
-// refused).
+// The outgoing connection to one peer. It redials with back-off. When the connection is reset and a new one is refused,
+// it reports that the peer's process is probably gone.
 import Glibc
 import KVCore
 import Logging
@@ -27,7 +26,7 @@ final class PeerLink: @unchecked Sendable {
     private var isDialling = false
     private var isClosed = false
     private var isDirty = false
-    /// There was a connection before this dial.
+    /// Whether there was a connection before this dial.
     private var wasConnected = false
     private var backoffMilliseconds: Int64 = 10
     private var connectedAt: Int64 = 0
@@ -46,7 +45,8 @@ final class PeerLink: @unchecked Sendable {
         self.events = events
     }
 
-    /// Only the address matters: after other changes of the member a new connection would lose the messages under way.
+    /// Whether this link can stay in use for `other`. Only the address matters: reconnecting after other changes of the
+    /// member would lose the messages in flight.
     func leads(to other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     func dial() {
@@ -71,7 +71,7 @@ final class PeerLink: @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// The only message that the other side ever sends here: this cluster was given up.
+    /// Handles the only message that a peer sends back on this connection: this cluster was replaced by a recovery.
     private func heard(_ bytes: [UInt8]) throws {
         let notice = try SupersededNotice(decoding: bytes)
         guard notice.old == configuration.clusterID, !isClosed else { throw PeerProtocolError.malformed }
@@ -106,8 +106,8 @@ final class PeerLink: @unchecked Sendable {
         eventLoop.scheduleTask(in: .milliseconds(wait)) { [self] in dial() }
     }
 
-    /// The other side ended the connection: dialling again tells whether its process still lives. If it ended soon, the
-    /// other side refused it.
+    /// Handles a connection that the other side closed. Dialling again shows whether its process still lives. If the
+    /// connection was short-lived, the other side refused it.
     private func ended(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
         channel = nil
@@ -133,7 +133,7 @@ final class PeerLink: @unchecked Sendable {
         }
     }
 
-    /// Logs each reason once, since a link dials again and again.
+    /// Logs each reason once, since a link dials repeatedly.
     private func tell(_ reason: String) {
         guard reason != told, !isClosed else { return }
         told = reason
@@ -154,7 +154,7 @@ final class PeerLink: @unchecked Sendable {
         return failed.errnoCode == ECONNREFUSED || failed.errnoCode == ECONNRESET
     }
 
-    /// False when it was dropped.
+    /// Queues a message. Returns false if it was dropped.
     func write(_ message: PeerMessage) -> Bool {
         guard let channel, channel.isWritable else {
             tally.sentFailures.wrappingAdd(1, ordering: .relaxed)

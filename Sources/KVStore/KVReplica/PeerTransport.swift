@@ -1,7 +1,6 @@
-// Connections between replicas, all on the replica's event loop: each peer dials every other one and sends on the
-// connection it dialled, so each pair of peers has one connection for each direction. Nothing is queued for a peer that
-// is not connected: Raft repeats important messages. A connection that was reset and cannot be dialled again is
-// reported at once: that process is gone.
+// The connections between members, all on the replica's event loop. Each member dials every other one and sends only on
+// the connections that it dialled. Messages to a disconnected peer are dropped, because Raft retries what matters. A
+// connection that is reset and cannot be redialled is reported at once: that process is gone.
 import KVCore
 import Logging
 import NIOCore
@@ -22,7 +21,7 @@ struct PeerTransportEvents {
     var connectionLost: (PeerID) -> Void
     /// All known members, for a joining one.
     var directory: () -> PeerDirectory
-    /// Whether a member has voted or stored an entry, as far as known here; nil: not known yet.
+    /// Whether a member has voted or stored an entry, as far as known here; nil if that is not known yet.
     var tookPart: (PeerID) -> Bool?
     /// Answers a member with an empty disk.
     var founding: (PeerFounding, @escaping @Sendable (PeerFoundingAnswer) -> Void) -> Void
@@ -36,7 +35,8 @@ struct PeerTransportEvents {
 
 /// Unchecked: everything but `init` runs on the event loop.
 final class PeerTransport: @unchecked Sendable {
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     static let inboundMax = 256
     private let configuration: ReplicaConfiguration
     private let eventLoop: any EventLoop
@@ -179,7 +179,7 @@ final class PeerTransport: @unchecked Sendable {
         }
         let key = ObjectIdentifier(channel)
         inbound[key] = channel
-        // A connection that does not identify its peer in time loses its place.
+        // A connection that does not identify itself in time is closed.
         let late = eventLoop.scheduleTask(in: .milliseconds(configuration.helloMilliseconds)) {
             channel.close(promise: nil)
         }
@@ -210,7 +210,7 @@ final class PeerTransport: @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// A peer with any certificate of the authority gets this far; see `docs/decisions/0018`.
+    /// A peer with any certificate of the CA gets this far; see `docs/decisions/0018`.
     private static func admit(
         _ verdict: PeerVerdict, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
     ) throws {

@@ -1,5 +1,5 @@
-// A member with an empty disk asks the others before it takes part. `Newcomer` judges their answers; this repeats the
-// questions until there is a verdict.
+// Before a member with an empty disk takes part, it asks the other members whether it may. This file repeats the
+// requests until `Newcomer` reaches a verdict.
 import KVCore
 import Logging
 import NIOCore
@@ -30,7 +30,7 @@ struct Probation: Sendable {
         var answer: FoundingAnswer
     }
 
-    /// The verdict of the others; nil when the replica ends meanwhile.
+    /// Asks the other members whether this member is new, and returns the result; nil if the replica stops meanwhile.
     func outcome() async -> Newcomer? {
         var newcomer = Newcomer(
             question, members: configuration.initialPeers.map(\.id), witness: configuration.witness)

@@ -6,7 +6,7 @@ import Raft
 import Synchronization
 
 extension Replica {
-    /// `peer`: the member's earlier ID, or its ID by the flags.
+    /// Adds a member again that has lost its data. `peer` is its earlier ID, or the ID that its flags give.
     func readmit(_ peer: PeerID) async -> PeerReentryAnswer {
         guard readmitting.withLock({ $0.insert(peer).inserted }) else { return .refused("it is being added already") }
         defer { readmitting.withLock { _ = $0.remove(peer) } }
@@ -42,7 +42,8 @@ extension Replica {
         }
     }
 
-    /// Names the lost majority and the operator's remedy; also logged on this member, which has the data.
+    /// Builds the error for a lost majority, with the command that recovers from it. Also logs it here, on a member
+    /// that has data.
     private func missingMajority(_ lost: Member) -> String {
         let why = """
             \(configuration.name) has data, but no majority of the members has: \(lost.name) lost its disk. Start the \

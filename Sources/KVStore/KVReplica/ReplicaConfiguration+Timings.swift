@@ -4,15 +4,15 @@ import KVCore
 import Raft
 
 extension ReplicaConfiguration {
-    /// Shorter time-outs count as this one: members that restart keep promises of this length, which they may have given
-    /// with other settings (`PromiseMark`). A killed leader is noticed earlier anyway, by its connections.
+    /// The minimum election timeout. A restarted member honours lease-read promises of this length, whatever its
+    /// settings were before (`PromiseMark`). A killed leader is detected sooner anyway, by its closed connections.
     package static let electionMillisecondsMin = 150
     package static let electionMillisecondsMax = 50_000
     /// A follower misses at least this many heartbeats before it campaigns.
     private static let heartbeatsMin = 3
 
-    /// A leader sends heartbeats at this interval. Followers that hear none for the election time-out, and up to twice
-    /// as long, elect another leader. nil: the value follows from the other one.
+    /// Sets the heartbeat interval and the election timeout. Followers that hear no heartbeat for one to two timeouts
+    /// elect another leader. A nil value is derived from the other one.
     package mutating func useTimings(
         heartbeatMilliseconds: Int?, electionMilliseconds: Int?
     ) throws(ConfigurationError) {

@@ -1,6 +1,6 @@
-// The replica's mailbox: callers on any thread take one lock, and wake the loop at most once per batch. Requests for
-// work are limited by `pendingProposalsMax` and refused at once above it. Inputs that end work (a cancelled watch, the
-// stop) are always accepted: there are no more of them than of earlier requests.
+// The mailbox of the replica's event loop. Callers on any thread take one lock, and wake the loop at most once per
+// batch. New requests are refused above `pendingProposalsMax`. Inputs that end work, such as cancelling a watch, are
+// always accepted: earlier requests bound their number.
 import KVCore
 import Raft
 import Synchronization
@@ -14,12 +14,12 @@ enum ReplicaInput: Sendable {
     case read(@Sendable (ReplicaFailure?) -> Void)
     /// Asks only for an answer.
     case ping(@Sendable (ReplicaFailure?) -> Void)
-    /// `fromDisk`: called instead when memory no longer reaches back to the revision.
+    /// Starts a watch. `fromDisk` is called instead if memory no longer reaches back to the revision.
     case watch(
         WatchID, KeyRange, after: Revision?, @Sendable (WatchDelivery) -> Void, fromDisk: (@Sendable () -> Void)?)
     case cancel(WatchID)
     case observe(@Sendable (ActingRole) -> Void)
-    /// Any rare operation. nil: the replica has ended.
+    /// Runs any rare operation on the loop. The closure gets nil if the replica has stopped.
     case run(@Sendable (ReplicaLoop?) -> Void)
 
     /// True for requests that can pile up, and so count for the limit.
@@ -56,7 +56,7 @@ final class Mailbox: Sendable {
 
     enum Posted { case first, queued, overloaded, stopped }
 
-    /// `.first`: the loop has to be woken.
+    /// Queues an input. If the result is `.first`, the caller must wake the loop.
     func post(_ input: ReplicaInput) -> Posted {
         box.withLock { box in
             if box.isClosed { return .stopped }

@@ -1,13 +1,13 @@
-// The start of a member with an empty disk, and the answers of a member with data to such a one (`Newcomer`,
-// `docs/decisions/0019`).
+// The event loop's part in bootstrapping: it starts a member with an empty disk, and answers such members. See
+// `Newcomer` and decision 0019 in `docs/decisions`.
 import KVCore
 import Logging
 import NIOPosix
 import Raft
 
 extension ReplicaLoop {
-    /// Waits for the others' verdict on this member; ends the process if it may have taken part before. The questions
-    /// use another event loop, since this one may end meanwhile.
+    /// Asks the other members whether this member is new, and ends the process if it may have taken part before. The
+    /// requests use another event loop, since this one may stop meanwhile.
     func proveNew(_ directory: UInt64) async {
         let probation = Probation(
             configuration, directory: directory, MultiThreadedEventLoopGroup.singleton,

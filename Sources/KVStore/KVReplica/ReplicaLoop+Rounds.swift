@@ -1,15 +1,15 @@
-// Limits how long the loop works before it serves other events. Long work (many watches that need history, entries that
-// gathered behind a long command) is done in rounds, in order of arrival; between two rounds the loop handles messages
-// of other members, the clock and the disk.
+// Keeps long work from blocking the event loop. Such work (many watches that need history, or entries that queued
+// behind an expensive command) is split into time-limited rounds, in order of arrival. Between rounds the loop handles
+// peer messages, timers and disk events.
 import KVCore
 import NIOCore
 import System
 
 extension ReplicaLoop {
-    /// After this many deliveries the next watch that needs history waits for the next round.
+    /// The limit on deliveries in one round. Beyond it, a watch that needs history waits for the next round.
     private static let noticesMax = 10_000
 
-    /// Inputs that wait from the last round go first.
+    /// Processes waiting inputs, starting with those left over from the last round.
     func drain() {
         guard !isPutOff else { return }
         takeWaiting()
@@ -44,7 +44,7 @@ extension ReplicaLoop {
         look { $0.hasMoreToApply } && Clock.milliseconds() - began >= configuration.roundMilliseconds
     }
 
-    /// Schedules the next round; nothing goes on before it. The delay is needed because the event loop looks at its
+    /// Schedules the next round; nothing continues before it. The delay is needed because the event loop looks at its
     /// connections only when no task is due. The second `execute` puts the round behind the events that arrived
     /// meanwhile. To be called at the end of a round, so that the delay is still to come.
     func putOff() {

@@ -1,4 +1,4 @@
-// Reading the state from disk at start. A member with earlier data takes part by its log as soon as it listens, and
+// Reading the state from disk at startup. A member with earlier data takes part by its log as soon as it listens, and
 // reads its state on a separate thread; the caller of `start` waits until both are done.
 import KVCore
 import KVDisk
@@ -64,7 +64,7 @@ extension ReplicaLoop {
         reading.ended.succeed()
     }
 
-    /// From now on applied entries are written to this database.
+    /// Starts writing applied entries to this database.
     func use(_ found: FoundState) {
         stateStore.withLock { $0 = found.store }
         logWriter?.use(found.store)

@@ -1,6 +1,6 @@
-// The shell around `ReplicaCore`: one event loop that takes inputs from the mailbox, the peers, the disk and the clock,
-// and carries out the core's output. It owns the core and every waiting closure; nothing else touches them. It decides
-// nothing about consensus.
+// The event loop that runs `ReplicaCore` and does its I/O. It takes inputs from the mailbox, the peers, the disk and
+// the clock, and carries out the core's output. Only this loop touches the core and the callbacks of waiting callers.
+// It makes no consensus decisions.
 import KVCore
 import KVDisk
 import Logging
@@ -28,7 +28,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private var statesInstalled = 0
     /// Watches that get history from disk.
     let replays = Mutex<Set<WatchID>>([])
-    /// For readers of history on other threads; nil after the end.
+    /// The state database, for readers of history on other threads; nil once the replica has stopped.
     let stateStore: Mutex<StateStore?>
     private var directory: DataDirectory?
     /// The storage until the start. `state` is nil when it is read after the start.
@@ -39,7 +39,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var earlyWatches: [ReplicaInput] = []
     private(set) var logWriter: LogWriter?
     var stateWriter: StateWriter?
-    /// For long commands; made at the first one.
+    /// The thread that executes long commands. It is created for the first one.
     var executor: WorkerThread?
     private var transport: PeerTransport?
     private var ticker: Ticker?
@@ -56,23 +56,24 @@ final class ReplicaLoop: @unchecked Sendable {
     private(set) var members: [ReplicaMember] = []
     var hasNewMembers = true
     private var isPumping = false
-    /// The next round is scheduled, and goes on with the waiting work.
+    /// The next round is scheduled, and continues with the waiting work.
     var isPutOff = false
-    /// The disk still has the mark that this member has not caught up since it started empty.
+    /// The marker file still says that this member started empty and has not caught up.
     private var isNewborn: Bool
     /// This member has an empty disk, and does not know yet whether it had data before.
     private(set) var isOnProbation: Bool
-    /// nil: its directory was made without one.
+    /// The data directory's founding mark; nil if it was created without one.
     var foundingMark: FoundingMark?
     /// Adds a member that lost its disk again; set before the start.
-    let readmission = Mutex<(@Sendable (PeerID) async -> PeerReentryAnswer)?>(nil)
+    let readmission = Mutex<Readmission?>(nil)
+    struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
     var room: DiskRoom
     var lastLookAtRoom = Int64.min / 2
     var isLookingAtRoom = false
     /// Rounds of the loop that take longer are counted, as all callers wait for them.
     private static let slowMilliseconds: Int64 = 100
-    /// How long the end waits for each of the disk's threads.
+    /// How long a shutdown waits for each of the disk's threads.
     static let endSeconds = 2
 
     init(_ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ mailbox: Mailbox) throws {
@@ -156,7 +157,7 @@ final class ReplicaLoop: @unchecked Sendable {
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
             reentry: { [self] wish, reply in
                 guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("it does not run yet")) }
-                Task { reply(await readmit(wish.member)) }
+                Task { reply(await readmit.ask(wish.member)) }
             },
             isStranger: { [self] peer in core.raft.isStranger(peer) },
             superseded: { [self] peer, cluster in superseded(by: cluster, peer) })
@@ -198,11 +199,11 @@ final class ReplicaLoop: @unchecked Sendable {
 
     func wake() { eventLoop.execute { [self] in drain() } }
 
-    /// Known to callers on other threads: the mailbox is closed.
+    /// Whether the replica has stopped, for callers on other threads: its mailbox is closed.
     var isEndedOutside: Bool { mailbox.isClosed }
 
-    /// Wakes up for each tick only while a timeout depends on it; the core makes up for the ticks between. Messages do
-    /// not postpone it: the event loop also wakes at the time of a cancelled task.
+    /// Starts the timer. It fires for every tick only while a timeout depends on that; the core replays skipped ticks.
+    /// Messages do not postpone it, because the event loop would still wake up for the cancelled task.
     private func startTicking() {
         guard !isEnded else { return }
         let ticker = Ticker(
@@ -259,7 +260,8 @@ extension ReplicaLoop {
         }
     }
 
-    /// For a watch that has caught up on another thread and goes on here. False: it has not caught up.
+    /// Registers a watch that has caught up on another thread and continues here. Returns false if it is still too far
+    /// behind.
     func register(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> Bool {
@@ -361,7 +363,8 @@ extension ReplicaLoop {
         }
     }
 
-    /// Drops views of a replaced state; views that are being made of it are not stored either.
+    /// Drops the cached views of a state that was replaced. Views that are still being built from it will not be
+    /// cached.
     private func forgetPastViews() {
         statesInstalled = core.statesInstalled
         generation.add(1, ordering: .acquiringAndReleasing)

@@ -1,5 +1,5 @@
-// Writes the applied state to `state.sqlite`: in batches behind memory, one at a time, on a thread of its own; every
-// few seconds a checkpoint syncs it, and only then may the log before it go.
+// Writes the applied state to `state.sqlite` in batches, on its own thread. Every few seconds a checkpoint syncs the
+// database; only then may earlier log entries be deleted.
 import Glibc
 import KVCore
 import KVDisk
@@ -10,7 +10,7 @@ import System
 
 /// The state's thread. Its own fields are confined to the event loop.
 final class StateWriter: @unchecked Sendable {
-    /// Within this time several writes of a key cost the disk one, and neighbours share a page.
+    /// Within one batch, several writes of a key become one disk write, and neighbouring keys share a page.
     static let batchMilliseconds: Int64 = 2000
     /// More revisions or bytes are written sooner, so that they are on disk before the window of recent changes drops
     /// them.
@@ -22,21 +22,21 @@ final class StateWriter: @unchecked Sendable {
     private let checkpointMilliseconds: Int64
     private let store: StateStore
     private let eventLoop: any EventLoop
-    /// Its batches take long, and no caller waits for them.
+    /// The writing thread. It has a low priority, because its batches take long and no caller waits for them.
     private let thread = WorkerThread("state", niceness: 5)
     private let syncs: DurationHistogram
     private let durable: @Sendable (LogIndex) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isEnding = Atomic<Bool>(false)
     private var isBusy = false
-    /// Some writes are not synced by a checkpoint yet.
+    /// Whether some writes have not been synced by a checkpoint yet.
     private var isDirty = false
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64
     private var logBytesAtCheckpoint = 0
     private(set) var times: RevisionTimes
 
-    /// `revision`: the one that the store has.
+    /// `revision` is the one that the store has.
     init(
         _ store: StateStore, at revision: Revision, _ eventLoop: any EventLoop, checkpointMilliseconds: Int64,
         syncs: DurationHistogram,

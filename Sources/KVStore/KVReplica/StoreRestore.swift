@@ -1,6 +1,6 @@
-// Makes a new cluster from old data: from a snapshot file, or from the data of one member when the others are lost. The
-// new cluster has another ID, so that returning members of the old one cannot connect to it. It begins at a revision
-// that no client has seen, without history, so that every watcher reads everything again.
+// Creates a new cluster from old data: from a snapshot file, or from one surviving member. The new cluster has a
+// different ID, so members of the old one cannot connect to it. It starts without history, at a revision that no client
+// has seen, so every watcher must list again.
 import Glibc
 import KVCore
 import KVDisk
@@ -64,9 +64,9 @@ package struct StoppedStore: Sendable {
     package var clusters: [UInt64] {
         (identity?.supersedes ?? []) + [identity?.cluster ?? disk.state.copiedMembers()?.cluster].compactMap { $0 }
     }
-    /// It stores no keys: nothing can be recovered from it.
+    /// Whether this is the store of a witness, which has no keys to recover.
     package var isWitness: Bool { identity?.isWitness ?? false }
-    /// Leaves enough room for later revisions.
+    /// The highest revision that may be restored. It leaves enough room for later ones.
     private static let revisionMax: Int64 = 1 << 62
     private let disk: ReplicaDisk
 
@@ -96,7 +96,7 @@ package struct StoppedStore: Sendable {
         self.configuration = configuration
     }
 
-    /// The same export as from a running member.
+    /// An export of the stored state, in the same form as a running member's.
     package func export() -> StoreExport {
         StoreExport(
             snapshot: machine.snapshot, leases: machine.leases.sorted, members: machine.sortedMembers,

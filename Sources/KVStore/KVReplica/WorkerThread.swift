@@ -1,5 +1,4 @@
-// A thread that runs jobs one after the other: blocking work (the disk) goes here, so that the loop never blocks. It
-// has no state of its own; the owner confines a job's data to it.
+// A thread that runs jobs in order. Blocking disk work runs here, so that the event loop never blocks.
 import Glibc
 import Synchronization
 import System
@@ -14,8 +13,8 @@ final class WorkerThread: Sendable {
     private let wakeups: Semaphore
     private let ended: Semaphore
 
-    /// `name`: shown by the system's tools; at most 15 bytes. `niceness`: as in Linux; threads with a lower one get the
-    /// processor first.
+    /// Starts a thread. `name` appears in the system's tools and has at most 15 bytes. Threads with a lower `niceness`
+    /// get the CPU first.
     init(_ name: String, niceness: Int32 = 0) {
         wakeups = Semaphore()
         ended = Semaphore()
@@ -38,10 +37,11 @@ final class WorkerThread: Sendable {
         pthread_detach(thread)
     }
 
-    /// For the threads on which heartbeats, votes and acknowledgements depend: the process may have many others.
+    /// The niceness of the threads that heartbeats, votes and acknowledgements depend on. The process may have many
+    /// others.
     static let urgent: Int32 = -10
 
-    /// Sets the name that tools show for the present thread; otherwise they show that of its creator.
+    /// Sets the name that tools show for the current thread; otherwise they show that of its creator.
     private static func setName(_ name: String) {
         let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }
@@ -49,8 +49,8 @@ final class WorkerThread: Sendable {
         close(file)
     }
 
-    /// Applies to the present thread only, since 0 means that in Linux. Threads that it creates, such as those that run
-    /// tasks, start with 0 and not with less. A refusal by the system does no harm.
+    /// Sets the niceness of the calling thread (ID 0 on Linux). Threads that it creates start with niceness 0. A
+    /// failure is harmless.
     static func setNiceness(_ niceness: Int32) {
         let resetsOnFork: Int32 = 0x4000_0000
         var usual = sched_param()
@@ -107,7 +107,7 @@ final class Semaphore: @unchecked Sendable {
     func signal() { sem_post(handle) }
     func wait() { while sem_wait(handle) != 0, errno == EINTR {} }
 
-    /// False: no signal came in time.
+    /// Waits for a signal. Returns false on timeout.
     func wait(seconds: Int) -> Bool {
         let end = Clock.now()
         var until = timespec(tv_sec: Int(end / 1_000_000_000) + seconds, tv_nsec: Int(end % 1_000_000_000))

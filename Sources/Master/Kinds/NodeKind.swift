@@ -1,4 +1,4 @@
-// Nodes.
+// Validation and update rules of Nodes, including the check that their pod CIDRs do not overlap.
 import API
 import KVCore
 import Objects
@@ -19,7 +19,7 @@ struct NodeKind: StoredKind {
         fillStatus(&write.object)
     }
 
-    /// Members that upstream always prints.
+    /// Adds the empty status fields that upstream always serializes.
     private func fillStatus(_ node: inout JSON) {
         let texts = [
             "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion",
@@ -41,7 +41,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// `podCIDR` and the first of `podCIDRs` are the same; where they differ, the older field `podCIDR` wins.
+    /// Makes `podCIDR` and the first of `podCIDRs` agree. If they differ, the older field `podCIDR` wins.
     private func syncPodCIDR(_ node: inout JSON) {
         let first = node["spec", "podCIDRs"]?.elements.first
         if let range = node["spec", "podCIDR"]?.string, !range.isEmpty {
@@ -76,7 +76,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// No two nodes may have one pod address: traffic would go to either of them.
+    /// Rejects a pod CIDR that overlaps another node's, because traffic could then go to either node.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
         let before = NodeRanges.texts(write.old?["spec"])
         let new = NodeRanges.texts(write.object["spec"]).filter { !before.contains($0) }
@@ -94,7 +94,7 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// Upstream reports taints under `metadata`, not `spec`.
+    /// Checks the taints. As in upstream, errors are reported under `metadata`, not `spec`.
     private func taints(_ taints: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.taints"
         var seen = Set<String>()

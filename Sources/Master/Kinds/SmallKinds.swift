@@ -1,18 +1,18 @@
-// Kinds with little behaviour: ServiceAccount, Lease, PriorityClass.
+// Validation and update rules of three small kinds: ServiceAccount, Lease and PriorityClass.
 import API
 import Objects
 
 package struct ServiceAccountKind: StoredKind {
     package init() {}
     package var deleteReturnsObject: Bool { true }
-    /// With this annotation, pods may use only the Secrets that their account names.
+    /// The annotation that restricts pods to the Secrets that their ServiceAccount lists.
     package static let mountable = "kubernetes.io/enforce-mountable-secrets"
 
     package func fill(_ write: inout WriteRequest) { keepNames(&write.object) }
 
     package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) { keepNames(&write.object) }
 
-    /// Secrets are in the account's namespace: of a reference only the name counts.
+    /// Reduces each Secret reference to its name, because the Secrets are in the account's namespace.
     private func keepNames(_ account: inout JSON) {
         guard let secrets = account["secrets"]?.array else { return }
         account["secrets"] = .array(
@@ -33,7 +33,7 @@ package struct ServiceAccountKind: StoredKind {
 struct LeaseKind: StoredKind {
     init() {}
     var createsOnUpdate: Bool { true }
-    /// An update needs the version that it replaces: without it a client could take the lease from its holder.
+    /// An update must name the version that it replaces, or a client could take the Lease from its holder.
     var allowsUnconditionalUpdate: Bool { false }
     func judgesFinalizers(of object: JSON) -> Bool { false }
 
@@ -41,7 +41,7 @@ struct LeaseKind: StoredKind {
 
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) { dropElection(&write.object) }
 
-    /// Coordinated leader election is a feature that is off.
+    /// Drops the fields of coordinated leader election, a feature that is disabled.
     private func dropElection(_ lease: inout JSON) {
         for member in ["strategy", "preferredHolder"] { lease.setValue(nil, at: ["spec", member]) }
     }

@@ -1,13 +1,14 @@
-// Sends clients away from a master that hears no leader: their connections end gracefully, so that a balancer routes
-// the next ones to a master that can serve them. A master cannot know whether another one has a leader. So it repeats
-// this at growing intervals. If no master has a leader, clients reconnect and get 503.
+// Disconnects clients gracefully from a master that has no leader, so that a load balancer routes them to a master that
+// can serve them. The master cannot know whether another one has a leader, so it repeats this at growing intervals. If
+// no master has a leader, clients reconnect and get 503.
 import KVCore
 import KVReplica
 import Logging
 import Synchronization
 
 final class ClientDismissal: Sendable {
-    /// Most elections are over by then, and balancers have asked for the master's health.
+    /// The time without a leader before clients are first asked to reconnect. By then most elections are over, and load
+    /// balancers have probed the master.
     static let grace = Duration.seconds(1)
     static let pauseMax = Duration.seconds(30)
 
@@ -49,13 +50,13 @@ final class ClientDismissal: Sendable {
 
     private func leaderFound() { state.withLock { $0.task.take() }?.cancel() }
 
-    /// Until there is a leader, which cancels the task.
+    /// Asks the clients to reconnect, at growing intervals. The task is cancelled when there is a leader again.
     private func run() async {
         var pause = Self.grace
         while true {
             do { try await Task.sleep(for: pause) } catch { return }
             let status = replica.status
-            // The replica's status may lag behind the news.
+            // The replica's status may lag behind the notification.
             guard let since = status.leaderlessSince else { continue }
             if status.members.count > 1 {
                 logger.info("no leader: clients are sent to other masters")

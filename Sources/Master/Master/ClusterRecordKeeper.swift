@@ -1,5 +1,5 @@
-// Keeps the record of the cluster beside the identity as the store knows it: also for clusters that were founded,
-// restored or recovered by programs that wrote none.
+// Keeps the `ClusterRecord` file in sync with the store's member list. It also creates the file for clusters that older
+// versions bootstrapped, restored or recovered.
 import KVReplica
 import Logging
 import Raft
@@ -36,7 +36,8 @@ final class ClusterRecordKeeper: Sendable {
 
     func stop() { task.withLock { $0?.cancel() } }
 
-    /// Once a leader is known, so are the members.
+    /// Writes the cluster's members to the record if they have changed. Waits for a leader, since only then are they
+    /// known.
     private func keep() throws {
         let status = replica.status
         guard status.leader != nil, status.hasJoined, !status.isBehind else { return }

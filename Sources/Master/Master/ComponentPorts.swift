@@ -1,19 +1,19 @@
-// The ports on which monitoring expects the controller manager and the scheduler, although they are parts of the master
-// here: their metrics and their health, by the same rights as on the API's port. A port that is taken is reported, and
-// the master does without it.
+// Serves metrics and health on the ports where monitoring expects kube-controller-manager and kube-scheduler, although
+// both run inside the master. Authorization is the same as on the API port. If a port is in use, the master logs that
+// and continues without it.
 import APIServer
 import Logging
 import NIOCore
 import NetHTTP
 import NetPKI
 
-/// One of these parts.
+/// The monitoring port of one component: kube-controller-manager or kube-scheduler.
 struct ComponentPort: Sendable {
     let name: String
     let port: Int
-    /// How the names of its own metrics begin.
+    /// The name prefixes of the component's own metrics.
     let prefixes: [String]
-    /// Of every program.
+    /// The name prefixes of the metrics that both ports show.
     private static let common = ["process_", "rest_client_", "kubernetes_build_info"]
 
     static func all(_ configuration: MasterConfiguration) -> [ComponentPort] {
@@ -29,13 +29,13 @@ struct ComponentPort: Sendable {
     func shows(_ metric: String) -> Bool { (prefixes + Self.common).contains { metric.hasPrefix($0) } }
 }
 
-/// Answers on one such port.
+/// Serves the health and metrics endpoints on a component's port.
 struct ComponentService: HTTPService {
     private static let healthPaths: Set<String> = ["/healthz", "/livez", "/readyz"]
     let component: ComponentPort
     let server: APIServer
     let metrics: MetricsRegistry
-    /// Whether the masters have a leader, on which this part works.
+    /// Whether the masters have a leader. The component runs on the leader, so this is its `leaderElection` check.
     let hasLeader: @Sendable () -> Bool
     private let health = HealthResults()
 
@@ -53,7 +53,7 @@ struct ComponentService: HTTPService {
     }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        // Upstream's parts tell their health to everybody, too.
+        // As in Kubernetes, health endpoints need no credentials.
         if Self.healthPaths.contains(request.path) { return Self.send(response, 200, "ok") }
         server.permit(request, response) {
             switch request.path {
@@ -75,7 +75,7 @@ struct ComponentService: HTTPService {
 }
 
 extension ComponentPort {
-    /// nil when the port cannot be had.
+    /// Starts a server on the component's port. Logs a warning and returns nil if it cannot listen there.
     static func serve(
         _ service: ComponentService, host: String, _ tls: ServerTLS, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> HTTPServer? {

@@ -1,5 +1,5 @@
-// One master: the replica, the API server over it, and the loops that run only on the leader. Starts the replica first
-// and stops it last. A leader hands leadership over before it closes its listeners.
+// Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
+// The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
 import API
 import APIClient
 import APIServer
@@ -26,7 +26,7 @@ package final class MasterNode: Sendable {
     private let replica: Replica
     private let server: APIServer
     private let outsideTokens: OpenIDTokens
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil for the default, Node and then RBAC.
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
     private let serving: ServingCertificate
@@ -38,9 +38,9 @@ package final class MasterNode: Sendable {
     private let duties: Duties
     private let record: ClusterRecordKeeper
     private let peers: MasterPeers
-    /// nil: requests are not traced.
+    /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
-    /// nil: values are stored as they are.
+    /// The encryption of stored values; nil if they are stored unencrypted.
     private let encryption: ValueEncryption?
     private let keyCheck = KeyCheck()
     private let dismissal: ClientDismissal
@@ -98,7 +98,9 @@ package final class MasterNode: Sendable {
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork)
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
-        outsideTokens = OpenIDTokens(configuration.access.authentication.issuers, group: group, logger: logger)
+        outsideTokens = OpenIDTokens(
+            configuration.access.authentication.issuers, proxy: configuration.access.outboundProxy, group: group,
+            logger: logger)
         configuration.access.apply(to: &policies, outsideTokens)
         authorizers = configuration.access.authorizers(metrics, group: group, logger: logger)
         policies.authorizers = authorizers
@@ -139,6 +141,10 @@ package final class MasterNode: Sendable {
     /// Opens the replica, then the API; returns when the API accepts requests.
     package func start() async throws {
         try await replica.start()
+        if ForeignStore.isForeign(count: replica.view().count) {
+            await replica.stop()
+            throw MasterError("\(configuration.storeDirectory): \(ForeignStore.explanation)")
+        }
         await encryption?.start()
         try keyCheck.start(
             replica, encryption, acceptsUnreadable: configuration.encryption.acceptsUnreadable, logger)
@@ -169,7 +175,7 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Hands leadership over, lets requests under way end, closes the data.
+    /// Hands leadership over, lets requests in flight end, closes the data.
     package func stop() async {
         server.drain()
         dismissal.stop()
@@ -228,7 +234,7 @@ package final class MasterNode: Sendable {
             !result.initialPeers.contains(where: { $0.id == own.member })
         {
             result.joins = true
-            // Others may have joined since the flags were written.
+            // Other masters may have joined since the flags were written.
             let recorded = try ClusterRecord(directory)?.members ?? []
             if !recorded.isEmpty { result.initialPeers = recorded }
         }
@@ -243,7 +249,7 @@ package final class MasterNode: Sendable {
         return result
     }
 
-    /// How the API server reaches kubelets, other masters and aggregated servers.
+    /// The API server's settings, including how it reaches kubelets, other masters and aggregated servers.
     private static func serverSettings(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica
     ) throws -> APIServerConfiguration {
@@ -301,7 +307,8 @@ package final class MasterNode: Sendable {
         return HTTPServer(configuration: http, service: service, group: group, logger: logger)
     }
 
-    /// Outside clients may read everything and write everything but the API's own objects.
+    /// The etcd interface, unless it is disabled. Its clients may read everything, and write everything but the API's
+    /// own objects.
     private static func etcdServer(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ replica: Replica,
         _ group: any EventLoopGroup, _ logger: Logger

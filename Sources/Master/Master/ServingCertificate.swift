@@ -1,6 +1,6 @@
-// The certificate that a master's API shows, with every name by which clients reach it. The names of all masters
-// together stand in the cluster: each master looks for them in its own copy of the store, and shows a new certificate
-// when they change. While the store cannot be read, the certificate stays as it is.
+// The API server's TLS certificate, with every name by which clients reach the master. The names that all masters share
+// are in a ConfigMap. Each master reads it from its local store, and reissues its certificate when the names change.
+// While the store is unreadable, the certificate stays unchanged.
 import API
 import APIServer
 import Logging
@@ -29,11 +29,11 @@ final class ServingCertificate: Sendable {
             rules: configuration.tlsRules)
     }
 
-    /// Names beside this master's own.
+    /// The names in the certificate other than this master's own.
     var names: ControlPlaneNames { shown.withLock { $0 } }
 
-    /// When this returns, the certificate has the names in this master's copy of the store, which may wait for a leader
-    /// before it answers `look`: clients that connect at once must find the name that they use.
+    /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if
+    /// there is no leader yet, because clients that connect at once must find the name that they use.
     func follow(_ server: APIServer) {
         let reader = server.objects.reader()
         if let known = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {

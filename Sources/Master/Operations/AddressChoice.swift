@@ -1,5 +1,5 @@
 // Chooses the address by which other machines reach this one, if the operator gives none: the address in the network of
-// the master that this machine joins, otherwise the address of the interface with the default route. Pure.
+// the master that this machine joins, otherwise the address of the interface with the default route. No I/O.
 import API
 
 package struct AddressChoice: Sendable {
@@ -19,7 +19,7 @@ package struct AddressChoice: Sendable {
     package var candidates: [Candidate]
     /// The kernel's table of IPv4 routes, as `/proc/net/route` shows it.
     package var routes: String
-    /// That of IPv6 routes, as `/proc/net/ipv6_route` shows it.
+    /// The IPv6 routes, as `/proc/net/ipv6_route` shows them.
     package var routesV6: String
 
     package init(candidates: [Candidate], routes: String, routesV6: String = "") {
@@ -28,7 +28,7 @@ package struct AddressChoice: Sendable {
         self.routesV6 = routesV6
     }
 
-    /// An address of the other machine's family, else of `family`. nil: no address is certainly reachable.
+    /// This machine's address in the family of `other`, or else in `family`; nil if no address is certainly reachable.
     package func address(towards other: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
         let family = other?.family ?? family
         let usable = usable(family)
@@ -37,10 +37,10 @@ package struct AddressChoice: Sendable {
         return found?.address ?? (usable.count == 1 ? usable[0].address : nil)
     }
 
-    /// The address of a node that others know by `known`, which was on `interface`. It keeps that address while the
-    /// machine has it, unless only another one is in the network of the master `other`. `isSure`: the address is in this
-    /// network or on the same interface. Others lead to other machines too, but perhaps not to those of the cluster.
-    /// nil: no address leads to other machines now; one of containers on this machine never does.
+    /// Chooses a node's address again after the machine's addresses have changed. `known` is the current address, which
+    /// was on `interface`. The node keeps it while the machine has it, unless only another address is in the network of
+    /// the master `other`. `isSure` says that the result is in that network or on the same interface, so the cluster
+    /// can probably reach it. nil if no address can reach other machines; addresses of local containers never count.
     package func next(
         after known: IPAddress?, on interface: String?, towards other: IPAddress?
     ) -> (address: IPAddress, isSure: Bool)? {

@@ -1,9 +1,9 @@
-// The command that somebody meant who typed one that does not exist: a part of its name, a slip, or the habit of
-// another program. Pure.
+// Suggests a command when the user types an unknown one: by part of its name, by edit distance, or as the equivalent of
+// a kubeadm, k3s or docker command. No I/O.
 
 package enum CommandHint {
     private static let slipsMax = 2
-    /// Commands of kubeadm, k3s and docker, and what does the same here.
+    /// Commands of kubeadm, k3s and docker, with their equivalents here.
     private static let habits = [
         "reset": "tern stop", "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
         "logs": "kubectl logs, journalctl -u tern-master or -u tern-worker", "kubectl": "kubectl",
@@ -11,7 +11,7 @@ package enum CommandHint {
         "etcd-snapshot": "tern backup"
     ]
 
-    /// nil: nothing is similar.
+    /// The command that the user probably meant; nil if none is similar.
     package static func meant(_ word: String, among names: [String]) -> String? {
         if let habit = habits[word] { return habit }
         let part = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {
@@ -22,7 +22,7 @@ package enum CommandHint {
         return (part ?? near.flatMap { $0.slips <= slipsMax ? $0.name : nil }).map { "tern \($0)" }
     }
 
-    /// Letters to insert, remove or replace.
+    /// The edit distance: letters to insert, remove or replace.
     private static func slips(_ one: String, _ other: String) -> Int {
         let other = Array(other)
         var row = Array(0...other.count)

@@ -1,6 +1,6 @@
-// The names and addresses by which clients reach the masters beside the masters' own: those of a load balancer, a DNS
-// record, a router that translates addresses. The cluster keeps them in a ConfigMap, and every master has them in its
-// certificate. The rules for them are kubeadm's. Pure.
+// The control-plane endpoint and the extra certificate names (SANs) of the masters, such as those of a load balancer, a
+// DNS record or a NAT router. They are stored in a ConfigMap and appear in every master's certificate. Validation
+// follows kubeadm's rules. No I/O.
 import API
 
 /// The reason why a name was refused.
@@ -14,12 +14,13 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private static let endpointMember = "controlPlaneEndpoint"
     private static let furtherMember = "certSANs"
     private static let usualPort = 6443
-    /// Clients refuse a certificate that is too long: then nobody could reach the API to correct the names.
+    /// The maximum number of extra names. Clients reject an oversized certificate, which would lock everyone out of the
+    /// API.
     package static let furtherMax = 100
 
-    /// `host:port` of all masters together; nil: each is reached by its own address.
+    /// The shared `host:port` of all masters; nil if each is reached at its own address.
     package private(set) var endpoint: String?
-    /// Names and addresses that certificates have besides.
+    /// Additional names and addresses for the certificates.
     package private(set) var further: [String] = []
     private var endpointHost: String?
 
@@ -43,7 +44,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
         ]
     }
 
-    /// `HOST` or `HOST:PORT`; empty: none.
+    /// Sets the endpoint from `HOST` or `HOST:PORT`. An empty string removes it.
     package mutating func use(endpoint text: String) throws(ControlPlaneNameError) {
         guard !text.isEmpty else { return (endpoint, endpointHost) = (nil, nil) }
         let (host, port) = Self.split(text)
@@ -74,7 +75,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     }
 
     private var all: [String] { (endpointHost.map { [$0] } ?? []) + further }
-    /// As they stand in a certificate.
+    /// The names that are not IP addresses, for a certificate's DNS names.
     package var dnsNames: [String] { all.filter { IPAddress($0) == nil } }
     package var addresses: [String] { all.compactMap { IPAddress($0)?.description } }
 
@@ -90,7 +91,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
         return Names.dnsSubdomain(name).isEmpty
     }
 
-    /// An IPv6 address without a port may stand without brackets. The port is empty where there is none.
+    /// Splits `HOST[:PORT]`; the port is empty if there is none. An IPv6 address without a port needs no brackets.
     private static func split(_ text: String) -> (host: String, port: String) {
         if IPAddress(text) != nil { return (text, "") }
         guard let colon = text.lastIndex(of: ":"), !text.hasSuffix("]") else { return (unbracketed(text), "") }

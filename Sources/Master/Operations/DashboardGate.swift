@@ -1,7 +1,7 @@
-// Decides which requests `tern dashboard` forwards with the user's credentials. Its port is open to every program of
-// the machine and to every page in the user's browser: only a browser that was given the key gets through, and only to
-// the paths that the page reads. Never to anything that writes, to Secrets, or to a proxied pod, whose scripts would
-// run as the page. Pure.
+// The access filter of `tern dashboard`, which forwards requests with the user's credentials. Any local program or web
+// page can reach its port, so only a browser with the secret key passes, and only to the paths that the dashboard
+// reads. It never forwards writes, requests for Secrets, or pod proxies, whose scripts would run in the dashboard's
+// origin. No I/O.
 import API
 
 package struct DashboardGate: Sendable {
@@ -14,7 +14,7 @@ package struct DashboardGate: Sendable {
 
     package struct Request: Sendable {
         package var method = "GET"
-        /// As received, with the query.
+        /// The request's path and query, as received.
         package var target: String
         package var host: String?
         package var cookie: String?
@@ -34,13 +34,13 @@ package struct DashboardGate: Sendable {
     private let key: String
     private let cookieName: String
 
-    /// Dashboards on several ports share the browser's cookies, so that each has a name of its own.
+    /// The cookie's name derives from the key, because dashboards on several ports share the browser's cookies.
     package init(key: String) {
         self.key = key
         cookieName = "tern-\(key.prefix(4))"
     }
 
-    /// For the answer to a request that enters. No other site's request carries it.
+    /// The cookie that is set when a request presents the key. Browsers do not send it with requests from other sites.
     package var cookie: String { "\(cookieName)=\(key); Path=/; HttpOnly; SameSite=Strict" }
 
     package func judge(_ request: Request) -> Verdict {
@@ -66,7 +66,7 @@ package struct DashboardGate: Sendable {
         return String(host.prefix { $0 != ":" }).lowercased()
     }
 
-    /// Paths that the page reads. None of them needs a percent sign.
+    /// Whether the dashboard reads this path. None of its paths needs a percent sign.
     private static func isRead(_ path: String) -> Bool {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
         if path.contains("%") || parts.contains(".") || parts.contains("..") { return false }

@@ -1,15 +1,15 @@
-// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for
-// each. `tern doctor` gathers the reports; these rules only read them. Pure.
+// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for each.
+// `tern doctor` gathers the reports; these rules only read them. No I/O.
 import API
 
 /// The result of one check.
 package struct Finding: Hashable, Sendable {
     package var subject: String
-    /// nil: the check found no problem.
+    /// The problem; nil if the check found none.
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
-    /// An upgrade may go on in spite of the trouble.
+    /// An upgrade may continue in spite of the trouble.
     package var allowsUpgrade = false
 
     package init(_ subject: String, _ trouble: String? = nil, remedy: String? = nil) {
@@ -23,12 +23,12 @@ package struct Finding: Hashable, Sendable {
 package struct MasterFacts: Sendable {
     package var name: String
     package var host: String
-    /// nil: it does not answer.
+    /// The master's metrics; nil if it does not answer.
     package var metrics: MetricsText?
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
-    /// nil: it does not tell its time.
+    /// The metrics reveal the cause and the remedy of most failed checks.
     package var clock: ClockDifference?
 
     package init(name: String, host: String, metrics: MetricsText? = nil, unready: String? = nil) {
@@ -58,7 +58,7 @@ package enum ServicePlace: Sendable {
         let unit = "tern-\(role.rawValue)"
         return switch self {
         case .machines: "on \(address): systemctl restart \(unit); its log: journalctl -u \(unit)"
-        case .development: "tern restart \(name); its log: .tern/log/\(name).log"
+        case .development: "tern restart \(name); if it is dead: tern start \(name); its log: .tern/log/\(name).log"
         }
     }
 }
@@ -187,7 +187,7 @@ package enum Diagnosis {
 
     // MARK: - Certificates
 
-    /// `end`: seconds since 1970.
+    /// Checks the expiry of a certificate. `end` is in seconds since 1970.
     package static func certificate(_ subject: String, end: Double, now: Double, isAuthority: Bool) -> Finding {
         let days = Int((end - now) / day)
         if isAuthority {
@@ -202,7 +202,7 @@ package enum Diagnosis {
 
     // MARK: - Nodes and pods
 
-    /// The masters have not heard of the node for too long.
+    /// Whether the node has sent no heartbeat for too long.
     package static func isSilent(_ node: JSON) -> Bool {
         (node["status", "conditions"]?.elements ?? []).contains {
             $0["type"]?.string == "Ready" && $0["status"]?.string == "Unknown"
@@ -235,7 +235,7 @@ package enum Diagnosis {
         }
     }
 
-    /// Two machines that report as one node; `events`: those that name them.
+    /// Finds two machines that act as one node, from the events that report them.
     package static func twins(_ events: [JSON]) -> [Finding] {
         events.map { event in
             let node = event["involvedObject", "name"]?.string ?? ""
@@ -257,7 +257,7 @@ package enum Diagnosis {
                 : [])
     }
 
-    /// Pods that have failed permanently are their owners' concern.
+    /// The finding for a pending or running pod, if it has a problem. Permanently failed pods are left to their owners.
     private static func pod(_ pod: JSON, now: Double) -> Finding? {
         guard !pod.isBeingDeleted, ["Pending", "Running"].contains(pod["status", "phase"]?.string),
             var finding = PodTrouble(pod: pod, now: now).finding

@@ -1,10 +1,10 @@
-// The reasons why the replacement of a key has to wait: masters that do not use the identity's present files yet, and
-// nodes that follow with a delay. Pure.
+// Decides whether a key rotation can take its next step. It must wait for masters that do not use the current key files
+// yet, and for nodes that have not caught up. No I/O.
 import API
 
 package struct KeyPlan: Sendable {
     package var key: ClusterKey
-    /// As the identity directory has it.
+    /// The key as the identity directory has it.
     package var wanted: KeyFacts
 
     package init(_ key: ClusterKey, wanted: KeyFacts) { (self.key, self.wanted) = (key, wanted) }
@@ -14,7 +14,7 @@ package struct KeyPlan: Sendable {
         master.signer == wanted.signer && master.trusted == wanted.trusted
     }
 
-    /// Why a node does not follow yet; nil: it does.
+    /// The reason why a node has not adopted the key yet; nil if it has.
     package func problem(_ node: JSON) -> String? {
         let keys = NodeKeys(node)
         switch (key, wanted.stage) {
@@ -29,7 +29,7 @@ package struct KeyPlan: Sendable {
         }
     }
 
-    /// The operator's steps before `tern keys finish`. Empty: nothing is under way.
+    /// The steps that the operator must take before `tern keys finish`; empty if no rotation is in progress.
     package var left: [String] {
         guard wanted.stage == .signing else { return [] }
         let work =

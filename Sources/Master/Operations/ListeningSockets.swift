@@ -1,4 +1,4 @@
-// The sockets that listen on a machine, from the kernel's tables /proc/net/tcp and /proc/net/tcp6 (proc(5)). Pure.
+// The sockets that listen on a machine, from the kernel's tables /proc/net/tcp and /proc/net/tcp6 (proc(5)). No I/O.
 
 package enum ListeningSockets {
     /// The kernel's number for the state LISTEN.
@@ -15,7 +15,7 @@ package enum ListeningSockets {
         }
     }
 
-    /// The systemd service to which a process belongs; `groups`: what `/proc/PID/cgroup` has.
+    /// The systemd service of a process. `groups` is the content of `/proc/PID/cgroup`.
     package static func service(_ groups: String) -> String? {
         groups.split(whereSeparator: { $0.isNewline || $0 == "/" }).last { $0.hasSuffix(".service") }.map(String.init)
     }

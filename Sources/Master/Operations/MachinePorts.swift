@@ -1,12 +1,12 @@
-// The ports of a machine that the other machines of its cluster use, the commands that open them in a firewall, and what
-// `tern doctor` says about a port that it does not reach. Pure.
+// The ports that a machine must open to its cluster, the firewall commands that open them, and the messages of
+// `tern doctor` for an unreachable port. No I/O.
 import API
 
 package struct MachinePorts: Hashable, Sendable {
     /// The programs whose commands are known.
     package enum Firewall: Sendable { case ufw, firewalld }
 
-    /// As ufw and firewalld write them: `6443/tcp`.
+    /// The ports in the notation of ufw and firewalld: `6443/tcp`.
     package var ports: [String]
 
     package init(_ ports: [String]) { self.ports = ports }
@@ -22,7 +22,7 @@ package struct MachinePorts: Hashable, Sendable {
 
     private static let tunnel = "8472/udp"
 
-    /// The ports whose number stands nowhere in a firewall's list of rules. Other rules may still let them in.
+    /// The ports that do not appear in a firewall's rule list. A broader rule may still allow them.
     package func unnamed(in rules: String) -> MachinePorts {
         let numbers = Set(rules.split { !$0.isNumber })
         return MachinePorts(ports.filter { !numbers.contains($0.prefix(while: \.isNumber)) })
@@ -52,14 +52,15 @@ package struct MachinePorts: Hashable, Sendable {
         }
     }
 
-    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the node's.
+    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the
+    /// node's.
     package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
         Finding(
             "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",
             remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).opening(firewall))
     }
 
-    /// `silent`: the pod ranges of the workers that do not answer through the tunnel.
+    /// The finding about the overlay. `silent` has the pod ranges of the workers that do not answer through the tunnel.
     package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
         guard !silent.isEmpty else { return Finding("overlay") }
         let names = silent.prefix(Diagnosis.namesMax).map(\.description).joined(separator: ", ")

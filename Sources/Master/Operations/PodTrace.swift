@@ -1,12 +1,12 @@
-// The creation of one pod as a list of steps with times: client, API server, store, scheduler, kubelet, sandbox,
-// network, image, container, status. Put together from the journals of the masters, the kubelet's record, the pod
-// itself and its events. Steps that a restarted process lost come from the object, to the second. Pure.
+// Builds the timeline of a pod's creation for `tern trace pod`: client, API server, store, scheduler, kubelet, sandbox,
+// network, image, container, status. The sources are the masters' journals, the kubelet's record, the pod and its
+// events. Steps that were lost in a restart come from the pod object, with one-second precision. No I/O.
 import API
 
 package struct PodTrace: Sendable {
     package struct Step: Sendable, Hashable {
         package var part: String
-        /// Seconds since 1970.
+        /// The time of the step in seconds since 1970.
         package var at: Double
         package var seconds: Double?
         package var text: String
@@ -149,7 +149,7 @@ package struct PodTrace: Sendable {
 
     // MARK: Result
 
-    /// From the client's request to the last step, while every time is exact; nil: the pod is not ready.
+    /// The time from the client's request until the pod was ready; nil if it is not ready or the times are rounded.
     package var readySeconds: Double? {
         guard
             pod["status", "conditions"]?.elements.contains(where: { $0["type"] == "Ready" && $0["status"] == "True" })
@@ -159,7 +159,7 @@ package struct PodTrace: Sendable {
         return ready.at + (ready.seconds ?? 0) - first.at
     }
 
-    /// Names, those of the main containers first.
+    /// The names of the containers, the main ones first.
     private var containers: [JSON] {
         ["containers", "initContainers", "ephemeralContainers"].flatMap { pod["spec", $0]?.elements ?? [] }
             .compactMap { $0["name"] }
@@ -186,5 +186,14 @@ package struct PodTrace: Sendable {
             tree["remedy"] = .string(trouble.remedy ?? "")
         }
         return tree
+    }
+
+    /// A master's `tree` with a remedy that fits the cluster: masters do not know how its workers are started.
+    package static func adapted(_ tree: JSON, to place: ServicePlace) -> JSON {
+        let node = tree["node"]?.string ?? ""
+        guard place == .development, tree["remedy"]?.string == PodTrouble.restart(node) else { return tree }
+        var adapted = tree
+        adapted["remedy"] = .string(place.restart(.worker, name: node, address: node))
+        return adapted
     }
 }

@@ -1,10 +1,10 @@
-// The answer of a master about a pod's creation as the lines that `tern trace pod` prints. Pure.
+// Formats a pod's creation timeline as the table that `tern trace pod` prints. No I/O.
 import API
 
 package enum PodTraceTable {
     private static let columns = ["STEP", "AFTER", "TOOK", "DETAILS"]
 
-    /// `tree`: what `PodTrace.tree` made, on a master that may be newer or older.
+    /// Formats the output of `PodTrace.tree`, which may come from a newer or older master.
     package static func lines(_ tree: JSON) -> [String] {
         let steps = tree["steps"]?.elements ?? []
         let begin = steps.first?["at"]?.double ?? 0
@@ -39,13 +39,13 @@ package enum PodTraceTable {
         return ["", "trouble: \(clean(trouble))"] + (remedy.isEmpty ? [] : ["      -> \(clean(remedy))"])
     }
 
-    /// Texts of users reach a terminal without control characters.
+    /// Removes control characters from user-supplied text before it reaches a terminal.
     private static func clean(_ text: String) -> String {
         String(
             String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }
 
-    /// `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
+    /// Formats a duration: `0.4 ms`, `12 ms`, `1.25 s`, `3 min`.
     package static func time(_ seconds: Double) -> String {
         let milliseconds = max(0, min(seconds, 1e9)) * 1000
         if milliseconds < 10 { return "\((milliseconds * 10).rounded() / 10) ms" }

@@ -1,5 +1,5 @@
-// Finds why a pod does not run or is not ready, and the command that helps: from its status, its events and its node.
-// `tern trace pod`, the dashboard and `tern doctor` say the same. Pure; texts of users are passed on as they are.
+// Diagnoses why a pod is not running or not ready, from its status, events and node, and suggests a command.
+// `tern trace pod`, the dashboard and `tern doctor` share it. User-supplied text is passed on unchanged. No I/O.
 import API
 
 package struct PodTrouble: Sendable {
@@ -12,7 +12,7 @@ package struct PodTrouble: Sendable {
     private let node: JSON?
     private let now: Double
 
-    /// `events`: those about the pod; `node`: the one that it is on, nil when that is not known.
+    /// `events` are those about the pod. `node` is the pod's Node, or nil if it is unknown.
     package init(pod: JSON, events: [JSON] = [], node: JSON? = nil, now: Double) {
         self.pod = pod
         self.node = node
@@ -37,7 +37,7 @@ package struct PodTrouble: Sendable {
 
     private var describe: String { kubectl("describe pod \(pod.name)") }
 
-    /// nil: the pod runs, has ended as it should, or is on its way.
+    /// The pod's problem; nil if it runs, has ended normally or is still starting.
     package var finding: Finding? {
         if pod.isBeingDeleted { return ending }
         let phase = pod["status", "phase"]?.string ?? "Pending"
@@ -105,7 +105,12 @@ package struct PodTrouble: Sendable {
         guard ready?["status"]?.string != "True" else { return nil }
         return found(
             "its node \(node.name) is not ready: \(ready?["message"]?.string ?? "it has not reported yet")",
-            "systemctl restart tern-worker   # on \(node.name); its log: journalctl -u tern-worker")
+            Self.restart(node.name))
+    }
+
+    /// The remedy for a machine whose worker is silent.
+    static func restart(_ node: String) -> String {
+        "systemctl restart tern-worker   # on \(node); its log: journalctl -u tern-worker"
     }
 
     private var statuses: [JSON] {
@@ -137,7 +142,8 @@ package struct PodTrouble: Sendable {
         }
     }
 
-    /// A registry that refuses wants credentials; otherwise the name is wrong, and is corrected in the pod's owner.
+    /// If the registry denies access, the pod needs credentials. Otherwise the image name is wrong, and must be fixed
+    /// in the pod's owner.
     private func remedy(ofPull message: String, container: String) -> String {
         let words = ["denied", "nauthorized", "authentication", "forbidden"]
         if words.contains(where: message.contains) {
@@ -147,7 +153,8 @@ package struct PodTrouble: Sendable {
         return kubectl("set image \(owner) \(container)=IMAGE")
     }
 
-    /// As kubectl names it. The name of a ReplicaSet that a Deployment made ends with a hash.
+    /// The pod's owner as kubectl names it. A ReplicaSet whose name ends with the template hash is shown as its
+    /// Deployment.
     private var owner: String {
         guard let reference = pod["metadata", "ownerReferences"]?.elements.first(where: { $0["controller"] == true }),
             let kind = reference["kind"]?.string?.lowercased(), let name = reference["name"]?.string
@@ -158,7 +165,7 @@ package struct PodTrouble: Sendable {
         return "deployment/\(name.prefix(upTo: name.lastIndex(of: "-") ?? name.endIndex))"
     }
 
-    /// A step before the containers that fails again and again: volumes, sandbox, network.
+    /// A step before the containers that fails repeatedly: volumes, sandbox, network.
     private var preparation: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let last = warnings.last else { return nil }
         let reason = last["reason"]?.string ?? ""

@@ -1,5 +1,6 @@
-// The environment file of a service of this machine: one line with the flags that `tern init` and `tern join` write,
-// and the operator's own lines, which they keep. systemd and sh read it. Pure.
+// Reads and writes the environment file of a Tern service, such as `/etc/tern/master.env`. One line holds the flags
+// that `tern init` and `tern join` write; the operator's own lines are preserved. Both systemd and sh must be able to
+// read it. No I/O.
 
 /// A value that systemd or a shell would change.
 package struct ServiceFlagError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -21,7 +22,7 @@ package struct ServiceFlags: Hashable, Sendable {
 
     private static func variable(_ role: Role) -> String { "TERN_\(role.rawValue.uppercased())_FLAGS" }
 
-    /// nil: the file has no line with flags.
+    /// Parses a service's settings file; nil if it has no line with flags.
     package init?(_ role: Role, file: String) {
         let settings = SettingsFile(file)
         guard let own = settings[Self.variable(role)] else { return nil }

@@ -1,6 +1,5 @@
-// The plan of an upgrade to the version of this program: problems that forbid it now, the order of the members, and the
-// commands. A finished step needs no record: the members' versions tell what is left. Pure; `tern upgrade plan` gathers
-// the facts.
+// The logic of `tern upgrade plan`: the problems that block an upgrade to this binary's version, the order of the
+// restarts, and their commands. It stores no progress: the members' versions show what is left. No I/O.
 import API
 
 /// A member of the cluster with the version of its program.
@@ -9,11 +8,11 @@ package struct MemberVersion: Hashable, Sendable {
     package var role: Role
     package var name: String
     package var host: String
-    /// nil: unknown, since it does not answer.
+    /// The member's version; nil if it does not answer.
     package var version: ProgramVersion?
-    /// nil: unknown, since it does not answer or its program reports no commit.
+    /// The member's build; nil if it does not answer or reports no commit.
     package var build: ProgramBuild?
-    /// The member could not be asked for its commit: its version alone tells whether it is done.
+    /// Whether the member could not be asked for its commit. Its version alone then decides whether it is upgraded.
     package var isSilent = false
     package var isLeader: Bool
 
@@ -29,7 +28,7 @@ package struct MemberVersion: Hashable, Sendable {
         self.isLeader = isLeader
     }
 
-    /// Of a Node object.
+    /// Reads a worker's version from its Node.
     package init(node: JSON) {
         let addresses = node["status", "addresses"]?.elements ?? []
         let address = addresses.first { $0["type"]?.string == "InternalIP" }?["address"]?.string
@@ -38,7 +37,7 @@ package struct MemberVersion: Hashable, Sendable {
 }
 
 extension MetricsText {
-    /// The commit in `kubernetes_build_info`; nil: the program reports none.
+    /// The commit in `kubernetes_build_info`; nil if the program reports none.
     package var build: ProgramBuild? {
         samples["kubernetes_build_info"]?.first.flatMap { ProgramBuild(metricLabels: $0.labels) }
     }
@@ -47,11 +46,11 @@ extension MetricsText {
 package struct UpgradePlan: Sendable {
     /// How the members are started.
     package enum Home: Sendable { case services, developmentCluster }
-    /// Daily backups are up to 25 hours apart.
+    /// The age at which a backup counts as old. Daily backups are up to 25 hours apart.
     static let backupHoursMax = 26.0
 
     package var target: ProgramVersion
-    /// The commit of this program; nil: unknown.
+    /// The commit of this program; nil if it is unknown.
     package var targetBuild: ProgramBuild?
     package var members: [MemberVersion]
     package var home: Home
@@ -59,7 +58,7 @@ package struct UpgradePlan: Sendable {
     package var formats: (now: Int, newest: Int)
     /// Findings about masters, nodes and certificates.
     package var findings: [Finding] = []
-    /// Seconds since the last backup; nil: there is none on this machine.
+    /// Seconds since the last backup; nil if there is none on this machine.
     package var backupAge: Double?
     /// The command that makes one.
     package var backupCommand: String
@@ -78,7 +77,16 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Decisions
 
-    /// A member that reports no commit runs another program than one that knows its commit.
+    /// Sets the findings, with commands that fit the way in which the members are started.
+    package mutating func diagnose(masters: [MasterFacts], nodes: [JSON], now: Double) {
+        let place: ServicePlace = home == .services ? .machines : .development
+        findings = Diagnosis.masters(masters, now: now, at: place) + Diagnosis.nodes(nodes, at: place)
+    }
+
+    /// Members that last reported the target version and did not answer now.
+    private var silent: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
+
+    /// A member that reports no commit cannot be running this binary, if this binary knows its commit.
     private func runsTarget(_ member: MemberVersion) -> Bool {
         member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
     }
@@ -121,12 +129,11 @@ package struct UpgradePlan: Sendable {
         version.description + (build.map { " (\($0.summary))" } ?? "")
     }
 
-    /// A warning if members that count as done may run another program all the same.
+    /// A warning if members that count as done may run another program anyway.
     private var uncertainty: String? {
         guard members.contains(where: runsTarget) else { return nil }
-        guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
-        let silent = members.filter { $0.isSilent && runsTarget($0) }.map(\.name)
         if !silent.isEmpty { return "No answer from \(silent.joined(separator: ", ")): the commit may be another one." }
+        guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
         guard targetBuild.treeState == .dirty else { return nil }
         return "This program has uncommitted changes: such builds of one commit look the same."
     }
@@ -144,7 +151,11 @@ package struct UpgradePlan: Sendable {
             }
         }
         guard !steps.isEmpty else {
-            return (lines + ["", "Every member runs this version: nothing is left to do."]).joined(separator: "\n")
+            let end =
+                silent.isEmpty
+                ? "Every member runs this version: nothing is left to do."
+                : "It is unknown whether the upgrade is complete: run 'tern upgrade plan' again when all answer."
+            return (lines + ["", end]).joined(separator: "\n")
         }
         lines += [
             "",
@@ -159,7 +170,8 @@ package struct UpgradePlan: Sendable {
         let rows =
             [["MEMBER", "ADDRESS", "VERSION", "COMMIT", ""]]
             + members.map { member in
-                let state = runsTarget(member) ? (member.isSilent ? "" : "done") : member.isLeader ? "leads" : ""
+                let done = member.isSilent ? "no answer" : "done"
+                let state = runsTarget(member) ? done : member.isLeader ? "leads" : ""
                 let version = member.version?.description ?? "unknown"
                 return [member.name, member.host, version, member.build?.shortCommit ?? "unknown", state]
             }

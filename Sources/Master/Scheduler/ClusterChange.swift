@@ -1,5 +1,6 @@
-// Which changes of the cluster can help a pod that no node takes. A pod that is tried in vain costs one decision; a pod
-// that is not tried waits for minutes. When in doubt the answer is yes. Pure.
+// Decides whether a cluster change could make an unschedulable pod fit, like kube-scheduler's queueing hints. A
+// needless retry costs one decision, but a missed one delays the pod for minutes, so in doubt the answer is yes. No
+// I/O.
 
 import API
 
@@ -15,7 +16,7 @@ enum ClusterChange {
     case namespaceLabels
     /// A claim, a volume or a storage class.
     case storage
-    /// Devices, their classes, or a claim; nil: devices may be free for all pods.
+    /// A change of devices, their classes or one claim. Without a claim, devices may have become free for any pod.
     case devices(claim: String?)
 
     func helps(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {
@@ -96,7 +97,7 @@ extension Resources {
 }
 
 extension Constraints {
-    /// Some constraint depends on topology domains, which labels of nodes define.
+    /// Whether any constraint depends on topology domains, which the labels of nodes define.
     var hasDomains: Bool { !affinity.isEmpty || !antiAffinity.isEmpty || spread.contains(where: \.isHard) }
 
     /// A hard spread constraint counts this pod.

@@ -1,9 +1,10 @@
-// One scheduling decision: a pod and a snapshot in, a node or the reasons out. Pure; chance is an argument.
+// One scheduling decision: takes a pod and a snapshot of the cluster, and returns a node or the reasons why none fits.
+// No I/O; the random number generator is an argument.
 
 /// The decision about a pod.
 package enum Decision: Sendable, Hashable {
     case bind(node: String)
-    /// No node takes it; `message` is what the pod's condition and event say.
+    /// The pod fits no node. `message` goes into its condition and event.
     case refuse(message: String, preemption: Preemption?)
     /// The pod cannot be decided about: something that it names is wrong.
     case fail(message: String)
@@ -58,7 +59,7 @@ package enum Decider {
             }
         }
         if feasible.isEmpty {
-            // Perhaps a node could take it: the pod is tried again, also when nothing changes.
+            // A node might still fit, so the pod is retried even without a change.
             if let late = refusals.first(where: \.refusal.isOutOfTime) {
                 return .failed("running \"DynamicResources\" filter plugin: \(late.refusal.reasons[0])")
             }
@@ -67,8 +68,8 @@ package enum Decider {
         return .node(snapshot.slots[best(cycle, feasible, snapshot, using: &random)].view.name)
     }
 
-    /// In a large cluster the search begins at another node for each pod, so that the limit `feasibleNodesMax` favours
-    /// no node.
+    /// The index of the node at which the search begins. In a large cluster it differs by pod, so that the limit
+    /// `feasibleNodesMax` favours no node.
     private static func start(_ pod: SchedulingPod, _ count: Int) -> Int {
         guard count > feasibleNodesMax else { return 0 }
         return pod.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF } % count
@@ -84,7 +85,7 @@ package enum Decider {
         return feasible[winners.randomElement(using: &random) ?? 0]
     }
 
-    /// `0/2 nodes are available: 2 Insufficient cpu.`
+    /// Summarizes the reasons: `0/2 nodes are available: 2 Insufficient cpu.`
     static func summary(_ reasons: [String], nodes: Int) -> String {
         let counts = Dictionary(reasons.map { ($0, 1) }, uniquingKeysWith: +)
         let parts = counts.map { "\($1) \($0)" }.sorted()

@@ -1,6 +1,6 @@
-// The scheduler as one synchronous value: changes of the cluster go in, decisions come out, one pod at a time. A
-// decided pod is assumed to be on its node at once, so that the next decision sees it; the shell reports how the
-// binding went. It never does I/O and never reads a clock.
+// The scheduler's logic, without I/O or clocks: it takes cluster changes and returns decisions, one pod at a time. A
+// scheduled pod is assumed to be on its node at once, so that the next decision accounts for it. The caller then
+// reports whether the binding succeeded.
 
 import API
 
@@ -8,11 +8,11 @@ import API
 package struct Attempt: Sendable {
     package var pod: SchedulingPod
     package var decision: Decision
-    /// The pod may make others go: `search(for:)` says which, beside the scheduler.
+    /// The pod may preempt others; `search(for:)` finds the victims.
     package var maySearch = false
     /// Claims whose volumes are chosen with the node.
     package var openClaims: [String] = []
-    /// Claims for devices to reserve for the pod.
+    /// ResourceClaims to reserve for the pod.
     package var devices: [ClaimedDevices] = []
     /// A claim whose devices no node can use: it gives them back.
     package var movable: ClaimedDevices?
@@ -25,7 +25,7 @@ package struct SchedulerCore: Sendable {
     package private(set) var queue = SchedulingQueue()
     /// Pods that wait for a node, by key.
     private var waiting: [String: SchedulingPod] = [:]
-    /// Pods decided but not yet seen as bound, by key: the uid.
+    /// The uids of the pods that were assigned a node but are not yet seen as bound, by key.
     private var assumed: [String: String] = [:]
     /// Nodes on which room is made for a waiting pod, by its key.
     private var nominations: [String: String] = [:]
@@ -69,7 +69,7 @@ package struct SchedulerCore: Sendable {
         forget(key, now: now)
     }
 
-    /// The next decision, nil when no pod's turn is now.
+    /// The next scheduling decision; nil if no pod is due.
     package mutating func next(now: Int64, using random: inout some RandomNumberGenerator) -> Attempt? {
         while let key = queue.next(now: now) {
             guard let pod = waiting[key] else {
@@ -114,8 +114,8 @@ package struct SchedulerCore: Sendable {
         return nil
     }
 
-    /// For a pod that no node took: the search for pods that would have to go, as things stand now. nil when the pod
-    /// has a node or is gone, or when a node would take it by now; then it has its turn at once.
+    /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
+    /// is gone, or if it fits a node by now; in the last case it is queued again at once.
     package mutating func search(for pod: SchedulingPod) -> PreemptionSearch? {
         guard let current = waiting[pod.key], current.uid == pod.uid, assumed[pod.key] == nil else { return nil }
         let cycle = Cycle(current, snapshot)
@@ -130,8 +130,7 @@ package struct SchedulerCore: Sendable {
         return PreemptionSearch(cycle, snapshot, refusals)
     }
 
-    /// Room is being made on a node: it is kept for the pod. Returns the pods of lower priority that had waited for
-    /// room there; they have to look elsewhere.
+    /// Nominates a node for a preempting pod. Returns the lower-priority pods that lose their nomination there.
     package mutating func nominate(_ pod: SchedulingPod, on node: String) -> [SchedulingPod] {
         guard waiting[pod.key]?.uid == pod.uid, assumed[pod.key] == nil else { return [] }
         let displaced = snapshot.node(node)?.nominees.filter { $0.priority < pod.priority } ?? []
@@ -154,7 +153,7 @@ package struct SchedulerCore: Sendable {
         removePod(pod.key, now: now)
     }
 
-    /// Leadership is lost: assumptions are void.
+    /// Drops all assumed pods and held devices after leadership is lost.
     package mutating func reset() {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]
@@ -168,7 +167,7 @@ package struct SchedulerCore: Sendable {
 }
 
 extension SchedulerCore {
-    /// Takes a pod from its node and tells those that this may help.
+    /// Removes a pod from its node, and requeues the pods that this may help.
     private mutating func forget(_ key: String, now: Int64) {
         guard let (pod, slot) = snapshot.remove(key) else { return }
         assumed[key] = nil

@@ -1,5 +1,6 @@
-// The scheduler's shell: informers feed the core on every master; while this master leads, decisions are carried out as
-// bindings, many at once, through the client that carries the fence of the term. It decides nothing itself.
+// Runs the scheduler. On every master, informers feed `SchedulerCore`. While this master leads, the loop writes the
+// core's decisions as bindings, many at once, through a client whose writes are valid only in this Raft term. It makes
+// no decisions itself.
 
 import API
 import Synchronization
@@ -10,11 +11,11 @@ package struct SchedulerOptions: Sendable {
     package var identity: String
     /// Pods with this `spec.schedulerName` are scheduled.
     package var name = "default-scheduler"
-    /// Bindings and refusals under way at once.
+    /// The maximum number of concurrent writes of bindings and failure conditions.
     package var writesMax = 128
-    /// Milliseconds since 1970.
+    /// The clock, in milliseconds since 1970.
     package var now: @Sendable () -> Int64
-    /// For metrics.
+    /// Receives measurements for the metrics.
     package var measure: @Sendable (SchedulerMeasure) -> Void = { _ in }
 
     package init(identity: String, now: @escaping @Sendable () -> Int64 = { Int64(Timestamp.nowSeconds() * 1000) }) {
@@ -45,7 +46,7 @@ package final class SchedulerLoop: Sendable {
     private let devices: DeviceInformers
     private let recorder: EventRecorder
     private let state: Mutex<State>
-    /// One search for victims after the other, so that each sees what the last one decided.
+    /// Serializes preemption searches, so that each sees the result of the previous one.
     private let searches = Turnstile()
 
     /// `client` reads for the caches; it carries no fence and is never written through.
@@ -59,8 +60,8 @@ package final class SchedulerLoop: Sendable {
         recorder = EventRecorder(component: options.name, host: "\(options.name)-\(options.identity)", now: options.now)
         state = Mutex(State(core: SchedulerCore(name: options.name)))
         connect()
-        storage.connect(now: options.now) { [weak self] in self?.feed($0) }
-        devices.connect(now: options.now) { [weak self] in self?.feed($0) }
+        storage.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
+        devices.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
     }
 
     /// Begins to fill the caches.
@@ -117,8 +118,13 @@ package final class SchedulerLoop: Sendable {
         await lease.run(client)
     }
 
+    private static let epoch = ContinuousClock.now
+
+    /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
+    private static let steadyNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
+
     private func connect() {
-        let now = options.now
+        let now = Self.steadyNow
         nodes.onChange { [weak self] change in
             self?.feed { core in
                 switch change {
@@ -157,11 +163,11 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
-    /// Makes decisions while pods wait and fewer than `writesMax` writes are under way.
+    /// Makes decisions while pods wait and fewer than `writesMax` writes are in progress.
     private func pump(_ state: inout State) {
         guard let client = state.client else { return }
         let term = state.term
-        let now = options.now()
+        let now = Self.steadyNow()
         var began = ContinuousClock.now
         while state.writes < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
             state.writes += 1
@@ -205,7 +211,7 @@ package final class SchedulerLoop: Sendable {
         if let claim = attempt.movable { await binding.unreserve([claim], { learn($0, term) }, takesDevices: true) }
     }
 
-    /// Looks for victims without the scheduler's lock. No decision when the pod has a turn again instead.
+    /// Searches for victims without holding the scheduler's lock. Returns no decision if the pod was requeued instead.
     private func search(for pod: SchedulingPod, _ term: Int) -> (Decision?, displaced: [SchedulingPod]) {
         let search = state.withLock { state in state.term == term ? state.core.search(for: pod) : nil }
         let decision = search?.run()
@@ -232,11 +238,11 @@ package final class SchedulerLoop: Sendable {
         state.withLock { state in
             guard state.term == term else { return }
             state.writes -= 1
-            state.core.releaseDevices(of: attempt.pod, now: options.now())
+            state.core.releaseDevices(of: attempt.pod, now: Self.steadyNow())
             switch outcome {
             case .done: break
-            case .failed: state.core.bindingFailed(attempt.pod, now: options.now())
-            case .gone: state.core.podIsGone(attempt.pod, now: options.now())
+            case .failed: state.core.bindingFailed(attempt.pod, now: Self.steadyNow())
+            case .gone: state.core.podIsGone(attempt.pod, now: Self.steadyNow())
             }
             pump(&state)
         }
@@ -244,7 +250,7 @@ package final class SchedulerLoop: Sendable {
 }
 
 extension SchedulerLoop {
-    /// Remembers since when a pod waits for a node, and tells when it has one.
+    /// Records when a pod starts waiting for a node, and reports the wait when it gets one.
     private func note(_ change: InformerChange<SchedulingPod>) {
         let name = options.name
         switch change {
@@ -269,7 +275,7 @@ extension SchedulerLoop {
         options.measure(.attempt(result, .now - start))
     }
 
-    /// Volumes and devices may take minutes: others have their turn meanwhile.
+    /// Binding volumes and devices may take minutes, so other pods are scheduled meanwhile.
     private func prepareAndBind(
         _ attempt: Attempt, to node: String, _ client: any ObjectClient, _ term: Int
     ) async -> Binding.Outcome {
@@ -296,7 +302,7 @@ extension SchedulerLoop {
     private func learn(_ claim: DeviceClaim, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
-            state.core.apply(deviceClaim: claim, now: options.now())
+            state.core.apply(deviceClaim: claim, now: Self.steadyNow())
             pump(&state)
         }
     }

@@ -1,8 +1,8 @@
-// The pods that wait for a node: ready ones in order of priority, refused ones until something changes that may help
-// them, and in between a back-off. Pure: time is an argument in milliseconds. It holds keys only; the pods themselves
-// stand in the core.
+// The scheduling queue. It holds ready pods in priority order, pods in back-off, and unschedulable pods that wait for a
+// helpful change. It stores only keys; the pods are in `SchedulerCore`. No I/O: the time is an argument, in
+// milliseconds.
 
-/// Where waiting pods stand.
+/// The queue of pods that wait for a node.
 package struct SchedulingQueue: Sendable {
     package static let backoffMillisecondsMin: Int64 = 1_000
     package static let backoffMillisecondsMax: Int64 = 10_000
@@ -47,7 +47,7 @@ package struct SchedulingQueue: Sendable {
 
     private var entries: [String: Entry] = [:]
     private var turns: [Turn] = []
-    /// May contain entries that are out of date; these are dropped when they are reached.
+    /// The times at which resting pods are due. Outdated entries are dropped when they are reached.
     private var alarms: [Alarm] = []
     private var refusedKeys: Set<String> = []
     private var serial: UInt64 = 0
@@ -71,7 +71,7 @@ package struct SchedulingQueue: Sendable {
         refusedKeys.remove(key)
     }
 
-    /// The pod whose turn it is; it stays known until `remove`, `refused` or `failed` is told.
+    /// The next pod to schedule. It stays in the queue until `remove`, `refused` or `failed` is called.
     package mutating func next(now: Int64) -> String? {
         wake(now)
         while let turn = turns.popFirst(Turn.before) {
@@ -86,18 +86,18 @@ package struct SchedulingQueue: Sendable {
         return nil
     }
 
-    /// No node takes the pod: it waits for a change.
+    /// Records that the pod fits no node. It then waits for a change.
     package mutating func refused(_ key: String, now: Int64) {
         rest(key, .refused, until: now &+ Self.unschedulableMillisecondsMax)
     }
 
-    /// Something went wrong on the way: it is tried again after its back-off.
+    /// Records that an attempt failed. The pod is tried again after its back-off.
     package mutating func failed(_ key: String, now: Int64) {
         guard let entry = entries[key] else { return }
         rest(key, .backoff, until: now &+ Self.backoff(entry.attempts))
     }
 
-    /// Something changed: refused pods that it may help are tried again, after their back-off.
+    /// Handles a change: unschedulable pods that it may help are tried again after their back-off.
     package mutating func changed(now: Int64, helps: (String) -> Bool) {
         let woken = refusedKeys.filter(helps).compactMap { key in entries[key].map { (key, $0) } }
         for (key, entry) in woken.sorted(by: { $0.1.serial < $1.1.serial }) {
@@ -117,7 +117,7 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
-    /// When `next` may give something again, nil when only a change can help.
+    /// The time at which `next` may return a pod again; nil if only a change can make one ready.
     package mutating func deadline() -> Int64? {
         if !turns.isEmpty { return 0 }
         while let first = alarms.first {

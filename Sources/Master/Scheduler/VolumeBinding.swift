@@ -1,14 +1,14 @@
-// The step between a decision and the binding of a pod whose volumes are not chosen yet: the scheduler writes the node
-// into the claims, then the storage controller binds them, or a provisioner makes their volumes there.
+// The pre-bind step for a pod with unbound volumes. The scheduler writes the chosen node into the claims, and waits
+// until the storage controller binds them or a provisioner creates their volumes.
 
 import API
 
 extension Binding {
-    /// The time limit for binding volumes; upstream's default.
+    /// The time limit for binding volumes; Kubernetes' default.
     private static let volumesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
 
-    /// Nil when all claims are bound.
+    /// Selects the node for the claims and waits until they are bound. Returns nil on success.
     func prepare(_ claims: [String], on node: String) async -> Outcome? {
         for key in claims { if let outcome = await select(key, node) { return outcome } }
         let end = ContinuousClock.now + Self.volumesWithin

@@ -1,8 +1,7 @@
-// Spreads TCP connections over servers without reading them (TLS passes through). A connection that a backend does not
-// accept is tried at the next one. A backend that is silent while others answer loses its connections, so that clients
-// reconnect to a healthy one. One that refuses new connections keeps those that it has while it stops. It must never
-// buffer a client's bytes without limit: each direction reads only while the other side accepts bytes. Nor may one
-// client take the places of all others.
+// A TCP load balancer; TLS passes through. If a backend does not accept a connection, the next one is tried. A backend
+// that stays silent while others respond loses its connections, so that clients reconnect to a healthy one. A backend
+// that only refuses new connections keeps its existing ones while it shuts down. Both directions use backpressure, so
+// buffers are bounded, and no client can take all connection slots.
 import Logging
 import NIOCore
 import NIOPosix
@@ -23,10 +22,10 @@ package struct BalancerConfiguration: Sendable {
     package var probeTimeoutMax: TimeAmount = .seconds(3)
     /// Failed probes in a row after which a backend counts as failed.
     package var probeFailuresMax = 2
-    /// Connections from this machine.
+    /// The limit on the connections from this machine.
     package var connectionsMax = 10_000
-    /// Connections from all other hosts and from pods; a single one gets half of them. Together they must stay below
-    /// the number that a backend takes from one host, or this machine's own clients are refused there.
+    /// The limit on the connections from all other hosts and from pods; a single one gets half. It must stay below a
+    /// backend's limit for one host, or this machine's own clients are refused there.
     package var outsideConnectionsMax = 4000
 
     package init() {}
@@ -60,7 +59,7 @@ package final class Balancer: Sendable {
     let configuration: BalancerConfiguration
     let listenGroup: any EventLoopGroup
     let connectGroup: any EventLoopGroup
-    /// Runs the probes' tasks; nil: on the threads that all tasks share.
+    /// Runs the probes' tasks. If nil, they run on the threads that all tasks share.
     let executor: (any TaskExecutor)?
     let probe: Probe?
     let state: Mutex<State>

@@ -1,4 +1,4 @@
-// DNS messages (RFC 1035 §4, EDNS RFC 6891): decoded from and encoded to bytes. Pure. Malformed input is an error,
+// DNS messages (RFC 1035 §4, EDNS RFC 6891): decoded from and encoded to bytes. No I/O. Malformed input is an error,
 // never a trap: every length is checked, a compression pointer must point backwards, and the number of records is
 // bounded by the bytes.
 
@@ -29,7 +29,7 @@ package enum DNSCode {
     package static let nameError: UInt8 = 3
     package static let notImplemented: UInt8 = 4
     package static let refused: UInt8 = 5
-    /// An extended code: its upper bits stand in the EDNS record.
+    /// An extended code: its upper bits are in the EDNS record.
     package static let badVersion: UInt8 = 16
 }
 
@@ -94,7 +94,7 @@ package struct DNSQuery: Hashable, Sendable {
     /// The client checks signatures itself (CD).
     package var checkingDisabled: Bool
     package var question: DNSQuestion
-    /// The question's name as received: clients compare its case with what they sent.
+    /// The question's name as received, because clients compare its case with that of their query.
     var nameBytes: [UInt8]
     /// The largest answer that the client accepts over UDP: 512 bytes without EDNS.
     package var udpBytesMax: Int
@@ -202,7 +202,7 @@ package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion) -> [UInt8] {
     return writer.bytes
 }
 
-/// The same on behalf of a client's query: with its flags, but without its options (cookies, its subnet).
+/// Encodes a query on behalf of a client: with the client's flags, but without its options (cookies, its subnet).
 package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion, onBehalfOf query: DNSQuery) -> [UInt8] {
     var bytes = encodeDNSQuery(id: id, question)
     if query.checkingDisabled { bytes[3] |= 0x10 }

@@ -1,5 +1,5 @@
-// The five-byte message prefix of gRPC over HTTP/2, and percent-encoding of status messages. Pure. It must never accept
-// a message above the limit or a compressed one (none is ever offered).
+// The five-byte message prefix of gRPC over HTTP/2, and percent-encoding of status messages. No I/O. It must never
+// accept a message above the limit or a compressed one (none is ever offered).
 import NIOCore
 import NIOHPACK
 
@@ -102,7 +102,7 @@ private func hexDigit(_ byte: UInt8) -> UInt8? {
     }
 }
 
-/// `grpc-timeout`: at most eight digits and a unit.
+/// Formats a `grpc-timeout` value: at most eight digits and a unit.
 func encodeTimeout(_ time: TimeAmount) -> String {
     let nanoseconds = max(time.nanoseconds, 1)
     let units: [(Int64, String)] = [

@@ -1,5 +1,5 @@
-// Messages of a stream that cannot be sent yet, because the client's window is closed or the socket is full. Messages
-// wait as they were given, even if other calls share their bytes; they are copied once, into frames of any size.
+// The send queue of one gRPC stream, for messages that wait for the client's flow-control window or for the socket.
+// Messages are queued by reference, because other calls may share their bytes, and are copied once, into frames.
 import NIOCore
 
 /// Messages in order, taken in pieces of any length.
@@ -23,9 +23,9 @@ package struct GRPCSendQueue {
     }
     private var items = CircularBuffer<Item>()
     private var sentOfFirst = 0
-    /// Bytes on the wire that still wait.
+    /// The number of bytes that are waiting to be sent.
     package private(set) var count = 0
-    /// Bytes that were ever copied: the work done.
+    /// The total number of bytes copied, as a measure of the work done.
     package private(set) var copiedBytes = 0
 
     package init() {}

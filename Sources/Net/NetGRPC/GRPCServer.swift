@@ -28,20 +28,22 @@ package struct GRPCServerConfiguration: Sendable {
     package var messageBytesMax = 16 << 20
     package var windowBytes = 1 << 20
     package var streamsMax = 10_000
-    /// Connections of one host, and those of this machine; all other hosts together may have twice as many.
+    /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
+    /// hosts together twice that.
     package var connectionsMax = 10_000
-    /// Bytes of answers on one connection that wait for its client; above, new calls and large answers are refused.
+    /// The limit on the response bytes that wait for the client of one connection. Above it, new calls and large
+    /// responses are refused.
     package var waitingBytesMax = 256 << 20
     /// A finished call whose client takes nothing of the rest for this long is given up.
     package var answerStall: TimeAmount = .seconds(30)
     package var controlFramesMax = 1_000_000
     /// Time for the TLS handshake, and on plain connections for the first bytes.
     package var handshakeTimeout: TimeAmount = .seconds(10)
-    /// Seconds since 1970, for the end of clients' certificates.
+    /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
-    /// Sets up the pipeline of a connection that does not speak HTTP/2; nil: it is closed.
+    /// Sets up the pipeline of a connection that does not speak HTTP/2. If nil, such a connection is closed.
     package var otherProtocol: OtherProtocol?
-    /// Answers requests over HTTP/2 that are not gRPC; nil: they are refused with 415.
+    /// Answers requests over HTTP/2 that are not gRPC. If nil, they are refused with 415.
     package var plainRequest: (@Sendable (PlainRequest) -> Void)?
     /// The largest body of such a request.
     package var plainBytesMax = 1 << 20
@@ -58,7 +60,8 @@ package struct GRPCServerConfiguration: Sendable {
 
 /// Serves one `GRPCService`.
 package final class GRPCServer: Sendable {
-    /// Bytes of one connection that the socket has not taken; above, the client's requests are not read.
+    /// The limit on the bytes of one connection that the socket has not accepted. Above it, the client's requests are
+    /// not read.
     static let unsentBytesMax = 1 << 20
     /// The kernel probes an idle client: first after `idle` seconds, then every `interval` seconds, and closes the
     /// connection after `probes` probes without an answer.
@@ -166,7 +169,7 @@ package final class GRPCServer: Sendable {
         _ configuration: GRPCServerConfiguration, _ service: any GRPCService
     ) -> any ChannelHandler { GRPCServerConnection(configuration, service, nil) }
 
-    /// Refuses new connections, says GOAWAY, lets calls end for `grace`, then closes what is left.
+    /// Refuses new connections, sends GOAWAY, gives calls `grace` to end, and then closes the remaining connections.
     package func stop(grace: TimeAmount) async {
         let (listener, connections) = state.withLock { state in
             state.isStopped = true
@@ -233,5 +236,5 @@ private final class GRPCServerNegotiation: ChannelInboundHandler, RemovableChann
     }
 }
 
-/// For logs.
+/// The remote address of a channel, for logs.
 func address(of channel: (any Channel)?) -> String { channel?.remoteAddress.map { "\($0)" } ?? "unknown" }

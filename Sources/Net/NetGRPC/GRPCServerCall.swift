@@ -1,5 +1,5 @@
-// The service's side of one call. Safe from any thread; callbacks run on the stream's event loop. Reading begins with
-// `onMessage`. It must never send after the status.
+// The server side of one gRPC call, as a service sees it. It is thread-safe, and callbacks run on the stream's event
+// loop. Reading begins with `onMessage`. Nothing is sent after the status.
 import NIOCore
 import NIOHPACK
 import NetPKI
@@ -91,7 +91,7 @@ package final class GRPCServerCall: Sendable {
         var outcome: (@Sendable (GRPCCode) -> Void)?
     }
 
-    /// Bytes not yet taken by the socket above which `isWritable` is false.
+    /// The number of unsent bytes above which `isWritable` is false.
     package static let highWatermarkBytes = 256 << 10
 
     /// `/package.Service/Method`.
@@ -218,8 +218,8 @@ package final class GRPCServerCall: Sendable {
         eventLoop.execute { self.deliver() }
     }
 
-    /// For a call that stays open while it waits for others: its received bytes no longer count for the client's
-    /// window.
+    /// Stops counting the call's received bytes against the client's flow-control window. For calls that stay open
+    /// while they wait for others.
     package func releaseInput() {
         state.withLock { $0.isReleased = true }
         onLoop { self.stream.value.readIfNeeded() }

@@ -1,4 +1,4 @@
-// The values of the gRPC border: status, metadata, settings. They must never hold a channel.
+// The public value types of the gRPC module: status, metadata and settings. None of them holds a channel.
 import NIOCore
 import NIOHPACK
 import NIOPosix
@@ -15,7 +15,7 @@ package enum GRPCCode: Int, Sendable {
 package struct GRPCStatus: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: GRPCCode
     package var message: String
-    /// False when the request certainly never reached the server (it may be repeated).
+    /// False if the request certainly never reached the server, so that it may be repeated.
     package var mayHaveRun: Bool
 
     package init(_ code: GRPCCode, _ message: String = "", mayHaveRun: Bool = true) {
@@ -30,7 +30,7 @@ package struct GRPCStatus: Error, Sendable, Equatable, CustomStringConvertible {
 /// Request or response metadata: lower-case names, in order.
 package typealias GRPCMetadata = [(String, String)]
 
-/// Where a channel dials.
+/// The address that a channel connects to.
 package enum GRPCTarget: Sendable {
     case unix(path: String)
     case tcp(host: String, port: Int, tls: ClientTLS?)
@@ -39,18 +39,19 @@ package enum GRPCTarget: Sendable {
 /// Settings of a `GRPCChannel`.
 package struct GRPCChannelConfiguration: Sendable {
     package var connectTimeout: TimeAmount = .seconds(5)
-    /// For a call with one answer that has no timeout of its own.
+    /// The timeout of a unary call that has none of its own.
     package var callTimeout: TimeAmount = .seconds(10)
     package var messageBytesMax = 16 << 20
-    /// Bytes of received messages of one call that wait for their reader before reading stops.
+    /// The limit on the received bytes of one call that wait for their reader. Above it, reading stops.
     package var receiveBufferBytesMax = 1 << 20
     package var windowBytes = 1 << 20
-    /// HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
+    /// The limit on the HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
     package var controlFramesMax = 100_000
-    /// PING while calls are open; a dead peer is found in the sum of both. nil sends none.
+    /// The interval of PINGs while calls are open; nil sends none. A dead peer is detected after this interval plus the
+    /// PING timeout.
     package var pingInterval: TimeAmount? = .seconds(10)
     package var pingTimeout: TimeAmount = .seconds(10)
-    /// Resolves names to addresses, made for each dial, on its loop. nil: the system's resolver.
+    /// Creates the name resolver for each dial, on the dial's event loop; nil selects the system's resolver.
     package var resolver: (@Sendable (any EventLoop) -> any Resolver & Sendable)?
 
     package init() {}

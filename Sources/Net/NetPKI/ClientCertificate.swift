@@ -1,6 +1,5 @@
-// The facts of one certificate that the rest of the program needs: its names, its validity, its bytes. It exists so
-// that no module above imports X509. It proves nothing by itself: `PeerVerdict` tells whether the certificate was
-// verified.
+// The parsed fields of a certificate that other modules need: names, validity and bytes. It saves them from importing
+// X509. It proves nothing by itself: `PeerVerdict` says whether the certificate was verified.
 import Crypto
 import FoundationEssentials
 import SwiftASN1
@@ -10,7 +9,7 @@ import X509
 package struct ClientCertificate: Sendable, Equatable {
     package var commonName: String
     package var organizations: [String]
-    /// UIDs of the user; a certificate that is valid for a user has one or none.
+    /// The user's UIDs. A certificate that is valid for a user has at most one.
     package var userIDs: [String]
     package var dnsNames: [String]
     package var ipAddresses: [String]
@@ -21,14 +20,14 @@ package struct ClientCertificate: Sendable, Equatable {
     package var issuerCommonName: String
     package var notBefore: Int64
     package var notAfter: Int64
-    /// The end of trust in it: its own, or that of an authority above it that ends earlier.
+    /// The end of trust in it: its own, or that of a CA above it that ends earlier.
     package var trustedUntil: Int64
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.
     package var fingerprintSHA256: String
-    /// Verified by the authorities of users: the subject is the user.
+    /// Whether the CAs of users verified the certificate, so that its subject is the user.
     package var isUser = true
-    /// Verified by the authority of front proxies: the holder may name users in headers.
+    /// Whether the CA of front proxies verified the certificate, so that its holder may name users in headers.
     package var isFrontProxy = false
 
     /// Reads one DER certificate.
@@ -78,7 +77,7 @@ package enum CertificateUsage: Sendable, Hashable {
     }
 }
 
-/// Missing and unreadable extensions are treated alike: neither grants anything.
+/// Reads an extension; nil if it is missing or unreadable, so that neither case grants anything.
 func readExtension<T>(_ read: () throws -> T?) -> T? {
     do { return try read() } catch { return nil }
 }

@@ -1,6 +1,6 @@
-// The TLS settings of a client: the authorities that it trusts, its certificate, and the server name that it expects.
-// One object serves all connections of a client and can be replaced at run time (a rotated certificate).
-// It must never connect without verification unless the caller asked for that by name.
+// The TLS settings of a client: the CAs that it trusts, its certificate, and the server name that it expects. One
+// object serves all connections of a client and can be replaced at run time (a rotated certificate). It must never
+// connect without verification unless the caller asked for that by name.
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -23,8 +23,8 @@ package final class ClientTLS: Sendable {
     /// The name to verify instead of the host that is dialled.
     package let serverName: String?
 
-    /// `trustRootsPEM` nil trusts the machine's authorities. `skipsVerification` is for probes only (upstream's do
-    /// not verify).
+    /// `trustRootsPEM` nil trusts the system's trust store. `skipsVerification` is for probes only (upstream's do not
+    /// verify).
     package init(
         trustRootsPEM: String?, identity: TLSIdentity? = nil, serverName: String? = nil,
         alpn: [String] = ["h2", "http/1.1"], skipsVerification: Bool = false, rules: TLSRules = TLSRules()
@@ -38,16 +38,17 @@ package final class ClientTLS: Sendable {
         _ = try context(alpn)
     }
 
-    /// How often the identity was replaced. Connections with another number show an older one.
+    /// The number of times that the identity was replaced. A connection made at a lower count presents an older
+    /// certificate.
     package var changes: Int { current.withLock { $0.changes } }
 
-    /// New connections show this identity.
+    /// Replaces the identity that new connections present.
     package func replace(identity: TLSIdentity?) throws(PKIError) {
         _ = try make(identity, alpn)
         current.withLock { $0 = Current(identity: identity, contexts: [:], changes: $0.changes + 1) }
     }
 
-    /// New connections trust these authorities.
+    /// Replaces the CAs that new connections trust.
     package func replace(trustRootsPEM: String) throws(PKIError) {
         let read = try readTrustRoots(trustRootsPEM)
         roots.withLock { $0 = .certificates(read) }

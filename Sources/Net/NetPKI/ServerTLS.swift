@@ -1,14 +1,14 @@
-// The TLS side of a listener: TLS 1.2 or newer, ALPN, client certificates wanted or required, all replaceable
-// while connections run (new handshakes take the new one). A client certificate is verified by `TrustBundle`, not
-// by BoringSSL, so that an expired or foreign one can be answered with 401 instead of a broken handshake.
-// It must never report an unverified certificate as the client's.
+// The TLS settings of a listener: TLS 1.2 or newer, ALPN, and optional or required client certificates. They can be
+// replaced at run time and then apply to new handshakes. `TrustBundle` verifies client certificates instead of
+// BoringSSL, so that an invalid one gets a 401 and not a failed handshake. An unverified certificate is never reported
+// as the client's.
 import NIOCore
 import NIOSSL
 import Synchronization
 
 /// Whether a listener asks its clients for certificates, and how it treats bad ones.
 package enum ClientCertificatePolicy: Sendable {
-    /// Not asked for.
+    /// The server does not request a client certificate.
     case none
     /// A client may show one; a bad one leaves the client without identity and `PeerVerdict.failure` says why.
     case optional
@@ -23,15 +23,15 @@ package final class PeerVerdict: Sendable {
 
     /// The verified leaf; nil when none was shown or it was bad.
     package var certificate: ClientCertificate? { facts.withLock { $0.certificate } }
-    /// Why the shown certificate was refused.
+    /// The reason why the client's certificate was refused, if it was.
     package var failure: String? { facts.withLock { $0.failure } }
     /// A resumed session skips the verification callback; then the listener judges the remembered certificate itself.
     package var isJudged: Bool { facts.withLock { $0.isJudged } }
 
     package init() {}
 
-    /// Verifies a chain (DER, leaf first) and remembers the outcome. True when it is good. `frontProxy` has the
-    /// authorities of proxies: a certificate of theirs alone is not its subject's.
+    /// Verifies a chain (DER, leaf first) and records the outcome; returns true if it is valid. A certificate that only
+    /// the `frontProxy` CAs accept does not authenticate its subject as a user.
     @discardableResult
     package func judge(_ chain: [[UInt8]], by trust: TrustBundle?, frontProxy: TrustBundle? = nil) -> Bool {
         var outcome = Facts(certificate: nil, failure: nil, isJudged: true)
@@ -70,8 +70,8 @@ package final class ServerTLS: Sendable {
     private let rules: TLSRules
     private let current: Mutex<Current>
 
-    /// `alpn` is the list offered, best first: `["h2", "http/1.1"]`, `["h2"]`, or empty. `frontProxyCAPEM` has the
-    /// authorities of proxies that name users in headers.
+    /// `alpn` is the list offered, best first: `["h2", "http/1.1"]`, `["h2"]`, or empty. `frontProxyCAPEM` has the CAs
+    /// of proxies that name users in headers.
     package init(
         identity: TLSIdentity, clientCAPEM: String? = nil, frontProxyCAPEM: String? = nil,
         policy: ClientCertificatePolicy? = nil, alpn: [String] = ["h2", "http/1.1"], rules: TLSRules = TLSRules()
@@ -84,7 +84,7 @@ package final class ServerTLS: Sendable {
         current = Mutex(try Self.make(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
-    /// The same from PEM texts.
+    /// Creates the settings from certificates and a key in PEM.
     package convenience init(
         certificatePEM: String, keyPEM: String, clientCAPEM: String? = nil, policy: ClientCertificatePolicy? = nil,
         alpn: [String] = ["h2", "http/1.1"]
@@ -93,14 +93,15 @@ package final class ServerTLS: Sendable {
         try self.init(identity: identity, clientCAPEM: clientCAPEM, policy: policy, alpn: alpn)
     }
 
-    /// New connections show this identity and, when `clientCAPEM` is given, trust this bundle.
+    /// Replaces the identity for new connections and, if `clientCAPEM` is given, the trusted CAs.
     package func replace(identity: TLSIdentity, clientCAPEM: String? = nil) throws(PKIError) {
         let bundle = clientCAPEM ?? current.withLock { $0.clientCAPEM }
         let made = try Self.make(identity, bundle, frontProxyCAPEM, policy, alpn, rules)
         current.withLock { $0 = made }
     }
 
-    /// The handler for a new connection and the verdict it will fill in. The handler comes first in the pipeline.
+    /// The TLS handler for a new connection, and the object in which it records the result of verifying the client. The
+    /// handler comes first in the pipeline.
     package func makeHandler() -> (handler: NIOSSLServerHandler, verdict: PeerVerdict) {
         let (context, trust) = current.withLock { ($0.context, $0.trust) }
         let verdict = PeerVerdict()

@@ -25,12 +25,12 @@ package struct VerificationKey: Sendable {
         case p521(P521.Signing.PublicKey)
     }
 
-    /// Bytes of the largest RSA modulus: the cost of a check grows with it.
+    /// The maximum size of an RSA modulus in bytes, because the cost of a check grows with it.
     static let modulusMax = 1024
 
     private let key: Key
 
-    /// Big-endian numbers.
+    /// An RSA key from big-endian numbers.
     package init(modulus: [UInt8], exponent: [UInt8]) throws(PKIError) {
         guard modulus.count <= Self.modulusMax, exponent.count <= 8 else {
             throw .unsupported("the RSA key is too long")

@@ -1,4 +1,4 @@
-// Places that clients share: queries, connections. Pure.
+// A fixed number of slots, such as queries or connections, shared fairly among clients. No I/O.
 
 /// Limits each client to the number of places that are still free: a client that floods leaves places for all others,
 /// and a single client gets half of them.
@@ -9,7 +9,7 @@ package struct FairPlaces: Sendable {
 
     package init(_ most: Int) { self.most = most }
 
-    /// False when the client has used its share, or no place is free.
+    /// Takes a slot. Returns false if the client has used its share, or no slot is free.
     package mutating func reserve(_ client: String) -> Bool {
         guard held[client, default: 0] < most - total else { return false }
         held[client, default: 0] += 1

@@ -21,7 +21,7 @@ package struct TracerSettings: Sendable {
     package let share: Double
     package var spansMax = 8192
 
-    /// `url`: the collector. Without a path, `/v1/traces` is used.
+    /// `url` is the collector's. If it has no path, `/v1/traces` is used.
     package init(url: String, share: Double) throws(TracingError) {
         guard url.hasPrefix("http://") || url.hasPrefix("https://"), let (endpoint, path) = HTTPEndpoint.parse(url: url)
         else { throw TracingError(description: "a collector's URL is http://HOST:4318 or https://..., not \(url)") }
@@ -39,14 +39,14 @@ package final class Tracer: Sendable {
     private static let pause = Duration.seconds(1)
     private static let pauseMax = Duration.seconds(30)
     private static let answerTime = TimeAmount.seconds(10)
-    /// The same when the process ends.
+    /// The response timeout during shutdown.
     private static let lastAnswerTime = TimeAmount.seconds(1)
 
     private struct Queue {
         var spans: [Span] = []
         var sent = 0
         var dropped = 0
-        /// The last answer, when it was a permanent refusal.
+        /// The status of the last response, if it was a permanent rejection.
         var refusal: Int?
     }
 
@@ -94,7 +94,8 @@ package final class Tracer: Sendable {
         return TraceContext(trace: trace, span: span, isSampled: isSampled(trace))
     }
 
-    /// Every program decides the same for one trace. The last 56 bits are random, in a uid too.
+    /// Every process makes the same sampling decision for a trace. The last 56 bits of a trace ID are random, also when
+    /// it is a uid.
     private func isSampled(_ trace: TraceID) -> Bool {
         Double(trace.low & 0x00ff_ffff_ffff_ffff) / 0x1p56 < settings.share
     }
@@ -113,9 +114,9 @@ package final class Tracer: Sendable {
         }
     }
 
-    /// Sends what is left, once, and ends.
+    /// Makes one last attempt to send the queued spans, and shuts down.
     package func stop() async {
-        // One batch at a time: the next one would else hold the same spans.
+        // One batch at a time, or the next one would contain the same spans.
         let last = sender.withLock { $0 }
         last?.cancel()
         await last?.value

@@ -1,5 +1,5 @@
-// The form in which the kubelet describes the protobuf messages that it receives from container runtimes and device
-// plugins: one `read` that stores the fields it knows.
+// The protocol for decoding the protobuf messages of container runtimes and device plugins. A message implements one
+// method, `read`, which stores the fields that it knows.
 import Protobuf
 
 /// A message that is read field by field; unknown fields are skipped.
@@ -27,7 +27,7 @@ extension [String: String] {
 }
 
 extension ProtobufWriter {
-    /// `Int64Value` and its like: nil is an absent message, 0 is a present one.
+    /// Writes a wrapper such as `Int64Value`. Nil omits the message, while 0 writes it.
     mutating func wrapped(_ number: UInt32, _ value: Int64?) {
         guard let value else { return }
         message(number) { $0.int64(1, value) }

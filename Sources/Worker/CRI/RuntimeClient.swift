@@ -1,5 +1,5 @@
-// CRI v1 over gRPC: one short method a call. The transport is a closure so that this file knows no sockets;
-// `RuntimeClient.connect` (RuntimeConnection.swift) gives the real one.
+// The CRI v1 client, with one short method per gRPC call. The transport is a closure, so this file has no socket code;
+// `RuntimeClient.connect` in `RuntimeConnection.swift` provides the real one.
 import Protobuf
 
 /// A container runtime behind a CRI v1 socket.
@@ -8,10 +8,13 @@ package struct RuntimeClient: ContainerRuntime {
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
-    /// Upstream's default for calls that neither stop, pull nor execute.
+    /// Kubernetes' default timeout for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
+    /// The timeout of a pull. Pods share a pull, and containerd 1.6 never gives up a stalled one, so they would
+    /// otherwise wait for ever.
     static let pullSeconds: Int64 = 3600
-    /// For commands without a limit of their own: hooks end with their container or with the pod's grace period.
+    /// The timeout of commands that have none of their own. Hooks end with their container or with the pod's grace
+    /// period.
     package static let unlimitedSeconds: Int64 = 365 * 86_400
 
     let call: Call
@@ -123,6 +126,20 @@ package struct RuntimeClient: ContainerRuntime {
         }
     }
 
+    package func updateSandbox(
+        _ id: String, resources: ContainerResources, overhead: ContainerResources?
+    ) async throws(RuntimeError) {
+        do throws(RuntimeError) {
+            _ = try await unary("UpdatePodSandboxResources") {
+                $0.string(1, id)
+                if let overhead { $0.message(2) { overhead.write(&$0) } }
+                $0.message(3) { resources.write(&$0) }
+            }
+        } catch {
+            guard error.isUnimplemented else { throw error }
+        }
+    }
+
     package func checkpoint(
         _ id: String, to location: String, timeoutSeconds: Int64
     ) async throws(RuntimeError) {
@@ -179,7 +196,7 @@ package struct RuntimeClient: ContainerRuntime {
         return try sessionURL(bytes)
     }
 
-    /// Where the runtime's streaming server waits for the session. cri-dockerd leaves out the scheme:
+    /// The URL of a session on the runtime's streaming server. cri-dockerd omits the scheme:
     /// `//127.0.0.1:40000/cri/exec/...`.
     private func sessionURL(_ bytes: [UInt8]) throws(RuntimeError) -> String {
         let answer: SingleString = try decode(bytes)
@@ -202,10 +219,17 @@ package struct RuntimeClient: ContainerRuntime {
     package func pullImage(
         _ reference: String, credentials: RegistryCredentials?, sandbox: SandboxConfig
     ) async throws(RuntimeError) -> String {
-        let bytes = try await unary("PullImage", service: "ImageService", seconds: Self.pullSeconds) {
-            $0.message(1) { $0.string(1, reference) }
-            if let credentials { $0.message(2) { credentials.write(&$0) } }
-            $0.message(3) { sandbox.write(&$0) }
+        let bytes: [UInt8]
+        do throws(RuntimeError) {
+            bytes = try await unary("PullImage", service: "ImageService", seconds: Self.pullSeconds) {
+                $0.message(1) { $0.string(1, reference) }
+                if let credentials { $0.message(2) { credentials.write(&$0) } }
+                $0.message(3) { sandbox.write(&$0) }
+            }
+        } catch {
+            guard error.isDeadlineExceeded else { throw error }
+            let advice = "a pull may take \(Self.pullSeconds) s at most; load a slower image with 'tern image load'"
+            throw RuntimeError(code: error.code, message: "\(error.message) (\(advice))")
         }
         let answer: SingleString = try decode(bytes)
         return answer.value

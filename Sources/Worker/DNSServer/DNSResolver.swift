@@ -1,13 +1,13 @@
-// Answers one question: from the zone, from the cache, or from upstream servers. Everything runs on one event loop,
-// except the arrival of upstream answers.
+// Resolves one DNS query: from the cluster's zone, from the cache, or from upstream servers. Everything runs on one
+// event loop, except the arrival of upstream responses.
 import NIOCore
 import NetDNS
 import Synchronization
 
-/// A question with what its answer depends on.
+/// A query, with its client and the way to reply.
 struct DNSRequest: Sendable {
     var query: DNSQuery
-    /// The client's address: places upstream are shared by it.
+    /// The client's address, for sharing the slots for forwarded queries fairly.
     var client: String
     var overTCP: Bool
     var reply: @Sendable ([UInt8]) -> Void
@@ -29,7 +29,7 @@ final class DNSResolver: Sendable {
     private let forwarder: DNSForwarder
     private let loop: any EventLoop
     private let cache = Mutex(AnswerCache())
-    /// Questions without an answer yet.
+    /// The number of unanswered questions.
     private let open = Atomic(0)
 
     init(zone: SharedZone, forwarder: DNSForwarder, loop: any EventLoop) {
@@ -95,7 +95,8 @@ final class DNSResolver: Sendable {
         }
     }
 
-    /// For an ExternalName service: most clients expect the addresses together with the alias and do not ask again.
+    /// Resolves the target of an ExternalName service. Most clients expect the addresses together with the alias and do
+    /// not ask again.
     private func follow(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
         let question = DNSQuestion(name: target, type: request.query.question.type)
         ask(question, request) { answer, age in
@@ -109,7 +110,8 @@ final class DNSResolver: Sendable {
         }
     }
 
-    /// From the cache, or from upstream. After a truncated answer the client itself asks again over TCP.
+    /// Resolves a question from the cache or from upstream. After a truncated answer the client itself retries over
+    /// TCP.
     private func ask(
         _ question: DNSQuestion, _ request: DNSRequest, _ done: @escaping @Sendable (ForwardedAnswer?, UInt32) -> Void
     ) {

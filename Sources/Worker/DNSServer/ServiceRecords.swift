@@ -1,5 +1,4 @@
-// The zone's data about the cluster: services and their endpoints in a compact form, read from Service and
-// EndpointSlice trees.
+// Compact forms of Services and EndpointSlices, with only the fields that the cluster's DNS zone needs.
 import API
 
 /// The bytes of an address: 4 for IPv4, 16 for IPv6.
@@ -8,7 +7,7 @@ package struct HostAddress: Hashable, Sendable {
 
     package init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Nil for what is no address.
+    /// Parses an IP address; nil if it is invalid.
     package init?(_ text: String) {
         guard let address = IPAddress(text) else { return nil }
         bytes = address.bytes
@@ -49,14 +48,14 @@ extension PortRecord {
 package struct ServiceRecord: Hashable, Sendable {
     package var namespace: String
     package var name: String
-    /// At most one of each family; empty for headless services.
+    /// The cluster IPs, at most one of each family; empty for headless services.
     package var clusterAddresses: [HostAddress]
     package var isHeadless: Bool
     package var externalName: String?
     package var publishesNotReady: Bool
     package var ports: [PortRecord]
 
-    /// Nil when the tree is no usable Service.
+    /// Reads a Service; nil if it is unusable.
     package init?(_ service: JSON) {
         guard !service.name.isEmpty, let spec = service["spec"] else { return nil }
         namespace = service.namespace

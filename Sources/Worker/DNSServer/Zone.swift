@@ -1,6 +1,6 @@
-// The cluster's DNS zone as a value: services and endpoints in, answers out (the Kubernetes DNS specification, schema
-// version 1.1.0; where it leaves a choice, CoreDNS's). Pure: no sockets, no clock. It must never answer for names
-// outside the zone and its reverse addresses.
+// The cluster's DNS zone: it takes Services and endpoints, and answers queries. It follows the Kubernetes DNS
+// specification 1.1.0, and CoreDNS where that leaves a choice. It never answers for names outside the zone and its
+// reverse addresses. No I/O.
 import NetDNS
 
 /// The zone's answer to a question.
@@ -14,11 +14,11 @@ package enum ZoneAnswer: Hashable, Sendable {
 
 package struct Zone: Sendable {
     package static let secondsToLive: UInt32 = 5
-    /// Services that may be aliases of each other in a row.
+    /// The maximum length of a chain of Services that are aliases of each other.
     static let aliasesMax = 8
 
     let origin: DNSName
-    /// Where the zone's own server answers.
+    /// The addresses of the zone's own server.
     let servers: [HostAddress]
     var services: [String: ServiceRecord] = [:]
     private var slices: [String: [String: SliceRecord]] = [:]
@@ -31,14 +31,14 @@ package struct Zone: Sendable {
     private struct ReverseName: Hashable, Comparable {
         var service: String
         var hostname: String
-        /// `hostname` is the pod's own, not derived from its address.
+        /// Whether `hostname` is the pod's own, and not derived from its address.
         var isGiven: Bool
         static func < (left: Self, right: Self) -> Bool {
             (left.service, left.hostname) < (right.service, right.hostname)
         }
     }
 
-    /// `domain` such as "cluster.local"; nil when it is no domain name.
+    /// An empty zone for a domain such as "cluster.local"; nil if that is not a valid name.
     package init?(domain: String, servers: [String] = []) {
         guard let origin = DNSName(domain) else { return nil }
         self.origin = origin
@@ -47,7 +47,7 @@ package struct Zone: Sendable {
 
     // MARK: - Changes
 
-    /// nil removes it.
+    /// Sets the record of a Service, or removes it if `service` is nil.
     package mutating func set(_ service: ServiceRecord?, key: String) {
         change(services: [key]) { $0.replace(service, key: key) }
     }
@@ -67,7 +67,7 @@ package struct Zone: Sendable {
         }
     }
 
-    /// `key` names the slice itself, `namespace/name`; nil for one that is gone.
+    /// Replaces an EndpointSlice. `key` is its `namespace/name`; `slice` is nil if it was deleted.
     package mutating func set(slice: SliceRecord?, instead old: SliceRecord?, key: String) {
         change(services: Set([old?.service, slice?.service].compactMap(\.self))) { zone in
             if let old { zone.slices[old.service]?[key] = nil }

@@ -1,4 +1,5 @@
-// The node's own addresses: those of Services that it answers itself, and those by which other machines know it.
+// Manages the node's own addresses: the Service addresses that it answers itself (API and DNS), and those by which
+// other machines reach it.
 import API
 import CLinux
 import Glibc
@@ -17,7 +18,7 @@ package enum LocalAddresses {
         }
     }
 
-    /// Addresses that are not there are left out.
+    /// Removes addresses from the loopback device. Missing ones are ignored.
     package static func remove(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
@@ -31,8 +32,8 @@ package enum LocalAddresses {
         Set(try Links().places().map(\.address))
     }
 
-    /// `given`, and for each family that it lacks the address by which the node is known: a lasting one of the same
-    /// device. A family without such an address stays out.
+    /// The given addresses plus, for each missing family, a permanent address of the same device. A family without such
+    /// an address is left out.
     package static func complete(
         _ given: [IPAddress], families: [IPFamily]
     ) throws(NetlinkError) -> [IPAddress] {

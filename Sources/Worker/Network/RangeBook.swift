@@ -1,12 +1,12 @@
-// Ranges of which no two overlap. Ranges either contain each other or have nothing in common, so that a few look-ups
-// tell for each new one, however many there are: a cluster has thousands of nodes.
+// A set of non-overlapping CIDRs. Two CIDRs are either nested or disjoint, so a few lookups detect an overlap, even
+// with thousands of nodes.
 import API
 
 struct RangeBook {
     /// The lengths of all prefixes that may come.
     private let lengths: [Int]
     private var ranges: Set<CIDR> = []
-    /// Each range, cut to every length that is shorter: what contains a range of the book.
+    /// All shorter prefixes of the recorded ranges, that is, every range that contains one of them.
     private var around: Set<CIDR> = []
 
     init(lengths: Set<Int>) { self.lengths = lengths.sorted() }

@@ -1,5 +1,5 @@
-// The addresses behind a name that lead to other machines. A program that connects for others must not let them reach
-// what listens for this machine alone, however they write its address: the numbers decide, after the name is resolved.
+// Resolves a host name and keeps only the addresses of other machines. A proxy must not let its clients reach services
+// that listen only locally, so it checks the resolved addresses and not the name.
 import API
 import CLinux
 import Glibc
@@ -22,7 +22,7 @@ package enum RemoteAddresses {
         defer { freeaddrinfo(list) }
         return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry in
             guard let address = entry.pointee.ai_addr else { return nil }
-            // The address stands behind family, port and, with IPv6, 4 more bytes.
+            // The address follows the family, the port and, with IPv6, 4 more bytes.
             let (start, count) = entry.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
             return plain(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
         }
@@ -37,7 +37,7 @@ package enum RemoteAddresses {
         return IPAddress(bytes: isMapped ? Array(bytes[12...]) : bytes)
     }
 
-    /// Those that mean neither this machine nor one of its links. `own`: every address of this machine.
+    /// The addresses that are neither special nor among `own`, the addresses of this machine.
     package static func among(_ all: [IPAddress], own: Set<IPAddress>) -> [IPAddress] {
         all.filter { !$0.isSpecial && !own.contains($0) }
     }

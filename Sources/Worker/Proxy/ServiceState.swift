@@ -1,5 +1,5 @@
 // All services and endpoints of one address family that the proxy knows, and which services changed since the last
-// update, so that a change of one endpoint does not touch the others. Pure.
+// update, so that a change of one endpoint does not touch the others. No I/O.
 import API
 import Network
 
@@ -15,7 +15,7 @@ package struct ServiceState: Sendable {
 
     package init() {}
 
-    /// `service` is nil when it is gone or none of ours.
+    /// Sets a Service. `service` is nil if it was deleted or this proxy does not handle it.
     package mutating func set(_ service: ProxyService?, key: String) {
         guard services[key] != service else { return }
         services[key] = service

@@ -1,6 +1,6 @@
-// The chains that spread connections over endpoints. All Services with the same number of endpoints share one, and the
-// endpoints stand in maps of addresses: nftables validates chains again when a rule or a verdict changes, but not when
-// an address does. A packet finds its chain through the map of its Service's address or node port.
+// The nftables chains that balance connections over endpoints. All Services with the same number of endpoints share one
+// chain, and the endpoints are stored in maps. This makes updates cheap: nftables revalidates all chains when a rule or
+// a verdict changes, but not when an address in a map does.
 import API
 import CLinux
 import Network
@@ -11,7 +11,7 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
     package enum Front: String, Sendable { case cluster, external, nodePort = "node-port" }
 
     package var front: Front
-    /// Of the endpoints; at least 1.
+    /// The number of endpoints; at least 1.
     package var count: Int
 
     package static func < (left: Self, right: Self) -> Bool {
@@ -20,8 +20,8 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
 
     package var name: String { "\(front.rawValue)-endpoints-\(count)" }
 
-    /// The second choice serves packets that are on their way while the last endpoint of several goes: the verdict and
-    /// the endpoint are found one after the other, and the first endpoint is always there.
+    /// The second lookup serves packets that are in flight while an endpoint is removed. The verdict and the endpoint
+    /// are looked up separately, and the first endpoint always exists.
     func write(_ batch: inout RuleBatch) {
         if front != .cluster { batch.addRule(name, ServiceRule.mark) }
         for choices in count > 1 ? [count, 1] : [1] {
@@ -60,8 +60,8 @@ enum EndpointMap: String, CaseIterable, Sendable {
 }
 
 extension [ServiceTarget] {
-    /// The same endpoints, with those that also stand in `old` at their places there as far as possible: only the
-    /// others change in the kernel's map. Each endpoint stands here once.
+    /// The endpoints, reordered so that those in `old` keep their index where possible. Only the others then change in
+    /// the kernel's map. The list must have no duplicates.
     package func placed(like old: [ServiceTarget]) -> [ServiceTarget] {
         let (present, before) = (Set(self), Set(old))
         let kept = old.map { present.contains($0) ? $0 : nil }

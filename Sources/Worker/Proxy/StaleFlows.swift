@@ -1,13 +1,12 @@
-// Finds one family's UDP connections to endpoints that do not serve any more, by the present services and host ports:
-// kube-proxy's rule. Traffic policies do not matter: a change of them leaves connections alone, as it does with TCP.
-// Pure.
+// Finds the UDP conntrack entries that point to endpoints that no longer serve, by kube-proxy's rule. As with TCP, a
+// change of traffic policy leaves existing flows alone. No I/O.
 import API
 import Network
 
 package struct StaleFlows: Sendable {
     /// The serving endpoints behind each address and port of a UDP service.
     private var fronts: [ServiceTarget: Set<ServiceTarget>] = [:]
-    /// The same for ports of the node itself, at any of its addresses.
+    /// The serving endpoints behind each node port, at any address of the node.
     private var nodePorts: [UInt16: Set<ServiceTarget>] = [:]
     private var nodeAddresses: Set<IPAddress> = []
 

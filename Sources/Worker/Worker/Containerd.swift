@@ -1,11 +1,11 @@
-// The worker's own containerd: its configuration, its start, its health. It is started in a session of its own and is
-// adopted by the host's pid 1, so that it (and every container) survives the worker's restart. Containers that others
-// made live elsewhere: our containerd has a root, a state directory and a socket of its own.
+// Configures, starts and supervises the worker's own containerd. It runs in its own session and is adopted by pid 1, so
+// it and all containers survive a restart of the worker. It has its own root, state directory and socket, separate from
+// any other containerd on the machine.
 import Glibc
 import Logging
 
 package struct Containerd: Sendable {
-    /// Where the CRI is served.
+    /// The path of the CRI socket.
     package static let socket = "/run/tern/containerd.sock"
     /// Seconds to wait for the socket after a start.
     static let startSecondsMax = 20
@@ -58,7 +58,7 @@ package struct Containerd: Sendable {
         return text
     }
 
-    /// Ends a containerd that an earlier worker started with another configuration. Its containers go on.
+    /// Ends a containerd that an earlier worker started with another configuration. Its containers continue.
     private func endOutdated(_ configuration: String, _ logger: Logger) throws {
         guard answers(), Files.exists(configurationFile), try Files.text(configurationFile) != configuration else {
             return
@@ -74,8 +74,8 @@ package struct Containerd: Sendable {
         while answers(), monotonicMilliseconds() < deadline { usleep(10_000) }
     }
 
-    /// Starts containerd again when it has died, until the task is cancelled. Its containers go on meanwhile: each has
-    /// a shim. It never kills a containerd that is merely slow.
+    /// Starts containerd again when it has died, until the task is cancelled. Its containers continue meanwhile: each
+    /// has a shim. It never kills a containerd that is merely slow.
     package func keepRunning(_ started: pid_t?, logger: Logger) async {
         var child = started
         var retryAt = 0
@@ -131,7 +131,7 @@ package struct Containerd: Sendable {
         try Subprocess.run(["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import", path])
     }
 
-    /// `plugins`: the folder with the programs of CNI plugins.
+    /// containerd's configuration. `plugins` is the directory of the CNI plugin binaries.
     private func configurationText(plugins: String) -> String {
         let runc = Subprocess.find("runc") ?? "runc"
         let disabled = [

@@ -1,6 +1,6 @@
-// Keeps the list of masters complete, since a cluster grows after its workers have joined. The worker asks the masters
-// for their addresses, uses them beside those of its flags, and stores them in a file for its next start. It never
-// drops a master that its flags name: the masters may not know that address themselves.
+// Keeps the worker's list of masters current, because masters can be added after it has joined. It fetches their
+// addresses from the API, uses them in addition to those in its flags, and saves them for its next start. It never
+// drops an address from the flags, because the masters may not know that address.
 import API
 import APIClient
 import Logging
@@ -17,10 +17,10 @@ package struct MasterList: Sendable {
     let client: RESTClient
     let balancer: Balancer
     let logger: Logger
-    /// Gets everything that a master told.
+    /// Called with all the settings that a master returned.
     var onSettings: @Sendable (JSON) async -> Void = { _ in }
 
-    /// As the file has them; one that cannot be read names none.
+    /// The masters listed in a file; empty if it cannot be read.
     package static func known(_ file: String) -> [Backend] {
         guard Files.exists(file) else { return [] }
         do {
@@ -28,7 +28,7 @@ package struct MasterList: Sendable {
         } catch { return [] }
     }
 
-    /// Until the task is cancelled.
+    /// Refreshes the list periodically until the task is cancelled.
     func run() async {
         var complaint = ""
         while !Task.isCancelled {

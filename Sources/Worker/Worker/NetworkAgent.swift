@@ -1,6 +1,6 @@
-// Connects this node's pods with the others: writes the CNI configuration once the node has a pod range, keeps the
-// overlay's peers equal to the nodes, masquerades what pods send out of the cluster, and keeps other machines than
-// nodes away from the tunnel. It restores any of this that another program removes.
+// Sets up the pod network on this node. It writes the CNI configuration once the node has a pod CIDR, keeps the
+// overlay's peers in sync with the Nodes, masquerades pod traffic that leaves the cluster, and blocks non-nodes from
+// the tunnel. It restores any of this that another program removes.
 import API
 import Logging
 import Network
@@ -17,7 +17,7 @@ package final class NetworkAgent: Sendable {
     private let nodes: Informer<OverlayPeer>
     private let wake: AsyncStream<Void>
     private let waker: AsyncStream<Void>.Continuation
-    /// At most one a family, the main one first.
+    /// The node's pod ranges: at most one per family, the primary family first.
     private let podRanges = Mutex<[CIDR]>([])
     /// The nodes whose packets the tunnel takes, and its number; nil until they are known.
     private let gate = Mutex<TunnelGate?>(nil)
@@ -27,7 +27,8 @@ package final class NetworkAgent: Sendable {
     private let isDamaged = Mutex(false)
     /// Why the overlay cannot be made.
     private let failure = Mutex<String?>(nil)
-    /// A node that is not Ready loses its place in Services: an address that is renewed is away for a moment only.
+    /// The grace period before a missing overlay is reported. A NotReady node is removed from Services, and a renewed
+    /// address is missing only briefly.
     private static let patienceNanoseconds: Int64 = 5_000_000_000
     private let troubleSince = Mutex<Int64?>(nil)
     private let logger: Logger
@@ -60,7 +61,7 @@ package final class NetworkAgent: Sendable {
         waker.yield()
     }
 
-    /// Why pods of other nodes cannot be reached from here; nil: they can, or soon will.
+    /// The reason why pods of other nodes cannot be reached from here; nil if they can, or soon will.
     package var problem: String? {
         let (found, now) = (trouble, Clock.steady())
         let since = troubleSince.withLock { since in
@@ -78,8 +79,9 @@ package final class NetworkAgent: Sendable {
         } catch { return "\(error)" }
     }
 
-    /// Those that the kubelet has told, and a second family as soon as the list of nodes shows it: the kubelet reads
-    /// its Node again only with its next report, and pods that start before would lack an address.
+    /// The pod ranges that the kubelet reported, plus that of a second family as soon as the node list shows it. The
+    /// kubelet rereads its Node only with its next status report, and pods that start before then would lack an
+    /// address.
     private var ranges: [CIDR] {
         let told = podRanges.withLock { $0 }
         let families = configuration.network.families
@@ -116,7 +118,8 @@ package final class NetworkAgent: Sendable {
         await watching
     }
 
-    /// Makes the kernel agree with the list of nodes. `ranges`: this node's, for which the overlay was made.
+    /// Updates the kernel's state to match the node list. `ranges` are this node's pod ranges for which the overlay was
+    /// created.
     private func update(_ overlay: inout Overlay?, _ ranges: inout [CIDR]) throws {
         if isGone(overlay) { (overlay, ranges) = (nil, []) }
         // A node that was deleted and registered again has another range.
@@ -137,7 +140,7 @@ package final class NetworkAgent: Sendable {
         try outcome.get()
     }
 
-    /// Restores what has vanished. True when the overlay has to be recreated.
+    /// Restores vanished routes and entries. Returns true if the overlay has to be recreated.
     private func isGone(_ overlay: Overlay?) -> Bool {
         let isLost = isDamaged.withLock { damaged in
             defer { damaged = false }
@@ -149,7 +152,7 @@ package final class NetworkAgent: Sendable {
             if state != .whole { logger.notice("another program removed the way to other nodes' pods; it is restored") }
             return state == .gone
         } catch {
-            // The way to one node must not keep changes of all others away: it may have left by now.
+            // A failure for one node must not block the changes for all others; that node may have left by now.
             logger.warning("the way to other nodes' pods is made anew: \(error)")
             return true
         }

@@ -1,4 +1,4 @@
-// The addresses and ranges that a worker is started with: of one address family or of both, the main one first.
+// A worker's node addresses, pod CIDRs and Service addresses, for one or both IP families, the primary one first.
 import API
 import Network
 
@@ -7,9 +7,9 @@ package struct NodeNetwork: Hashable, Sendable {
     package private(set) var nodeAddresses: [IPAddress]
     /// The cluster's ranges of pod addresses. Their families are the cluster's.
     package let podNetworks: [CIDR]
-    /// Where the node answers for the Service `kubernetes`.
+    /// The addresses at which the node serves the Service `kubernetes`.
     package let serviceAddresses: [IPAddress]
-    /// Where it answers for the Service `kube-dns`.
+    /// The addresses at which the node serves the Service `kube-dns`.
     package let dnsAddresses: [IPAddress]
 
     /// Each text is one address or range, or two of different families with a comma between them.
@@ -54,7 +54,7 @@ package struct NodeNetwork: Hashable, Sendable {
         nodeAddresses = try LocalAddresses.complete(nodeAddresses, families: families)
     }
 
-    /// Families of the cluster in which the node has no address. Its pods have.
+    /// The cluster's IP families in which the node has no address, although its pods do.
     package var lackingFamilies: [IPFamily] {
         families.filter { family in !nodeAddresses.contains { $0.family == family } }
     }

@@ -1,7 +1,6 @@
-// Listening sockets that outlive the worker. A small process, `sleep`, holds copies of them and does nothing else.
-// While no worker runs, the kernel keeps queries and new connections; the next worker takes the sockets over and
-// answers. So a restart, an upgrade or a crash of the worker refuses nobody. The keeper must never hand out a socket of
-// another address than the one that was asked for.
+// Keeps the worker's listening sockets open across a restart, an upgrade or a crash. A small `sleep` process holds
+// copies of them. While no worker runs, the kernel queues DNS queries and new connections instead of refusing them, and
+// the next worker takes the sockets over. A socket is reused only for exactly the same address.
 import CLinux
 import Glibc
 import Logging
@@ -20,10 +19,10 @@ package struct ListeningPlace: Hashable, Sendable {
 }
 
 package struct SocketKeeper: Sendable {
-    /// Descriptors that a holder is asked for at most.
+    /// The maximum number of descriptors that are taken from a holder.
     private static let socketsMax = 64
     private static let backlog: Int32 = 1024
-    /// Room for some thousand queries.
+    /// The size of the receive buffer, enough for a few thousand queries.
     private static let bufferBytes: Int32 = 4 << 20
     /// How long a holder that was killed may take to end.
     private static let endMilliseconds = 2000
@@ -66,7 +65,8 @@ package struct SocketKeeper: Sendable {
     /// Ends the process that holds the sockets: their addresses are free once the caller has closed its own.
     package func release() { if let pid = holder.pid { end(pid) } }
 
-    /// Without a holder everything works until the worker ends.
+    /// Starts a process that keeps the sockets open while the worker restarts. If that fails, only the restart is
+    /// affected.
     private func hold(_ sockets: [Int32]) {
         do {
             // A number, since not every `sleep` knows "infinity".
@@ -130,7 +130,7 @@ package struct SocketKeeper: Sendable {
         return socket
     }
 
-    /// nil for what is no socket of an IP address.
+    /// The address that a socket listens on; nil unless it is an IP socket.
     private static func place(of socket: Int32) -> ListeningPlace? {
         var (storage, kind) = (sockaddr_storage(), Int32(0))
         var (size, kindSize) = (socklen_t(MemoryLayout<sockaddr_storage>.size), socklen_t(MemoryLayout<Int32>.size))
@@ -145,7 +145,7 @@ package struct SocketKeeper: Sendable {
                 return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
             }
         }
-        // The port stands at the same place in both kinds of addresses.
+        // The port is at the same place in both kinds of addresses.
         let port = withUnsafeBytes(of: &storage) {
             UInt16(bigEndian: $0.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
         }

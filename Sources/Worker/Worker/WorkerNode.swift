@@ -1,6 +1,6 @@
-// One worker: balancer, container runtime, kubelet, proxy, network and DNS in one process. It stops no container when
-// it stops: what runs on the node goes on, and the next start finds it.
-// `Files` belongs to what importers of this module need: its errors are thrown by many functions here.
+// Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
+// it stops no container, and the next start adopts those that are running. Importers of this module also need `Files`,
+// because many functions here throw its errors.
 @_exported import System
 import API
 import APIClient
@@ -36,7 +36,7 @@ package final class WorkerNode: Sendable {
     private let network: NetworkAgent
     private let dns: DNSService
     private let hostPorts: HostPortAgent
-    /// nil: another program enforces them.
+    /// Enforces NetworkPolicies; nil if another program does.
     private let policies: PolicyAgent?
 
     /// Reads the certificates; nothing is started yet.
@@ -86,7 +86,8 @@ package final class WorkerNode: Sendable {
             zone: shared, group: group, logger: logger)
     }
 
-    /// Runs until the task is cancelled or a part cannot go on. `started`: the node's addresses and its runtime answer.
+    /// Runs until the task is cancelled or a part cannot continue. `started`: the node's addresses and its runtime
+    /// answer.
     package func run(started: () -> Void = {}) async throws {
         let addresses = configuration.network
         for family in addresses.lackingFamilies {
@@ -100,6 +101,7 @@ package final class WorkerNode: Sendable {
         try LocalAddresses.add((addresses.serviceAddresses + addresses.dnsAddresses).map(\.description))
         nameServers.look(after: nil)
         try await listen()
+        NetworkSettings.loadTracking(logger)
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
         if MachineSettings.areOurs { try MachineSettings().apply(configuration.machineSettings, logger) }
         try loadNodeTables()
@@ -219,6 +221,7 @@ package final class WorkerNode: Sendable {
         settings.build = configuration.build
         settings.listenHost = addresses.everyAddress
         settings.runtimeEndpoint = endpoint
+        settings.networkFile = NetworkFile(logger: logger).path
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)
         settings.clusterDomain = configuration.clusterDomain
         settings.allowedSysctls = configuration.allowedSysctls
@@ -300,7 +303,7 @@ package final class WorkerNode: Sendable {
         services.repair()
     }
 
-    /// Their ports stay free for another program that answers for Services.
+    /// Starts the proxy's health servers. If another program proxies Services, their ports stay free for it.
     private func startProxyHealth() async -> [HTTPServer] {
         guard configuration.hasProxy else { return [] }
         let places = [
@@ -314,8 +317,8 @@ package final class WorkerNode: Sendable {
         return servers
     }
 
-    /// `/healthz`, `/livez` and `/proxyMode` as kube-proxy has them. A port that is taken is reported, and the worker
-    /// goes on.
+    /// Serves `/healthz`, `/livez` and `/proxyMode` as kube-proxy does. If the port is in use, the worker logs that and
+    /// continues.
     private func startProxyHealth(_ host: String, _ port: Int) async -> HTTPServer? {
         let (services, started, isOwn) = (services, wallMilliseconds(), port == configuration.proxyStatusPort)
         let service = HTTPClosureService { request, response in

@@ -1,5 +1,5 @@
-// The cluster of the user's kubeconfig, reached with the user's own credentials: for commands that everyone with access
-// to the API may use, on any machine.
+// Connects to the cluster in the user's kubeconfig, with the user's own credentials. It serves commands that anyone
+// with API access may run, on any machine.
 import API
 import APIClient
 import ArgumentParser
@@ -19,6 +19,12 @@ struct UserClusterArguments: ParsableArguments {
     var context: String?
 
     func open() throws -> UserCluster { try UserCluster(try chosen()) }
+
+    /// A kubeconfig that `tern up` wrote leads to a development cluster.
+    func place() throws -> ServicePlace {
+        let isDevelopment = try paths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
+        return isDevelopment ? .development : .machines
+    }
 
     private func chosen() throws -> UserContext {
         let files = try paths().filter(Files.exists).map { path in
@@ -51,7 +57,7 @@ struct UserCluster: Sendable {
     let http: HTTPClient
     let namespace: String
     private let endpoint: HTTPEndpoint
-    /// Stands before every path, where the API is behind a gateway.
+    /// The prefix of every path, if the API is behind a gateway.
     private let prefix: String
 
     init(_ context: UserContext) throws {
@@ -94,7 +100,7 @@ struct UserCluster: Sendable {
             method: "GET", endpoint: endpoint, target: prefix + target, headers: headers, timeout: .seconds(30))
     }
 
-    /// An object of the API; throws what the server says when it refuses.
+    /// Reads an API object. Throws the server's message if it refuses.
     func read(_ target: String) async throws -> JSON {
         let answer: HTTPClientResponse
         do { answer = try await http.send(request(target, headers: [("accept", "application/json")])) } catch {

@@ -67,7 +67,7 @@ struct AccessArguments: ParsableArguments {
         }
     }
 
-    /// `issuers`: the issuers of the cluster itself.
+    /// The access settings from the flags. `issuers` are the cluster's own token issuers.
     func settings(issuers: [String]) throws -> AccessSettings {
         var settings = AccessSettings()
         settings.authentication = try authentication(issuers)
@@ -79,6 +79,7 @@ struct AccessArguments: ParsableArguments {
         settings.frontProxy = frontProxy
         settings.frontProxyAuthority = try requestheaderClientCaFile.map { try Files.text($0) }
         settings.audit = try audit.settings()
+        settings.outboundProxy = .ofEnvironment
         settings.isFair = enablePriorityAndFairness
         settings.readsMax = maxRequestsInflight
         settings.writesMax = maxMutatingRequestsInflight
@@ -128,7 +129,7 @@ struct AccessArguments: ParsableArguments {
 
     private static let rereadSeconds = 60
 
-    /// Reads the authentication file again when it changes. A file with faults has no effect.
+    /// Reads the authentication file again when it changes. An invalid file is ignored.
     func follow(_ master: MasterNode, issuers: [String], _ logger: Logger) {
         authorization.follow(master, logger)
         guard let path = authenticationConfig else { return }

@@ -70,7 +70,7 @@ struct AuthorizationArguments: ParsableArguments {
         return rules
     }
 
-    /// nil: answers are not kept.
+    /// Parses a cache duration; nil if it is zero, which disables the cache.
     private static func time(_ text: String?, _ flag: String, _ standard: Duration?) throws -> Duration? {
         guard let text else { return standard }
         guard let time = WebhookAuthorizerRules.time(text), time >= .zero else {
@@ -108,7 +108,7 @@ extension AuthorizationArguments {
         return AuthorizationServer(endpoint: server.endpoint, target: server.target, tls: tls, token: server.token)
     }
 
-    /// Reads the file again when it changes. A file with faults has no effect.
+    /// Reads the file again when it changes. An invalid file is ignored.
     func follow(_ master: MasterNode, _ logger: Logger) {
         guard let path = authorizationConfig else { return }
         Task {

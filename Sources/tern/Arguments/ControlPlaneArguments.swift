@@ -1,4 +1,5 @@
-// The names and addresses by which clients reach the masters beside the masters' own.
+// The flags `--control-plane-endpoint` and `--tls-san`: the extra names and addresses by which clients reach the
+// masters.
 import ArgumentParser
 import Operations
 
@@ -26,7 +27,7 @@ struct ControlPlaneArguments: ParsableArguments {
         return names
     }
 
-    /// The same options for a command that an operator types.
+    /// The options as shell words, for a command that the operator types.
     var words: String {
         // A shell takes brackets and a star for a pattern.
         func quoted(_ text: String) -> String {

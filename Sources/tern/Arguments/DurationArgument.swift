@@ -1,4 +1,4 @@
-// The value of a flag that is a length of time: as Kubernetes writes it (`40s`, `1m30s`, `500ms`), or whole seconds.
+// Parses a duration flag, in Kubernetes' notation (`40s`, `1m30s`, `500ms`) or as whole seconds.
 import API
 import ArgumentParser
 
@@ -14,7 +14,7 @@ struct DurationArgument: ExpressibleByArgument {
         milliseconds = parsed
     }
 
-    /// Rounded up, so that a short time does not become none.
+    /// The duration in seconds, rounded up so that a short one does not become 0.
     var seconds: Int { Int((Double(milliseconds) / 1000).rounded(.up)) }
 
     var defaultValueDescription: String { "\(seconds)s" }

@@ -1,5 +1,5 @@
-// `tern worker --config FILE`: the fields of a kubelet's file become flags before the given ones, so that the last word
-// is the command line's, and every later reader sees one list of flags.
+// Implements `tern worker --config FILE`. The fields of the KubeletConfiguration become flags in front of those on the
+// command line. So the command line takes precedence, and later code sees only one list of flags.
 import API
 import ArgumentParser
 import Operations
@@ -15,7 +15,7 @@ struct KubeletSettings {
     /// Notes on the file for the operator.
     private(set) var notes: [String] = []
 
-    /// The file that these flags name; nil: none.
+    /// The configuration file that the arguments name, if any.
     static func path(_ arguments: [String]) -> String? {
         for (i, word) in arguments.enumerated().reversed() {
             if word.hasPrefix(flag + "=") { return String(word.dropFirst(flag.count + 1)) }
@@ -24,7 +24,7 @@ struct KubeletSettings {
         return nil
     }
 
-    /// `arguments`: flags of `tern worker`.
+    /// `arguments` are flags of `tern worker`.
     init(_ arguments: [String]) throws {
         self.arguments = arguments
         guard let path = Self.path(arguments) else { return }

@@ -1,5 +1,5 @@
-// The parts of the pods' network that another program can take over. `tern master` takes the flags of `tern worker` for
-// workers that join later.
+// The flags that leave parts of the pod network (overlay, NetworkPolicies, service proxy) to another program.
+// `tern master` accepts them too, and passes them on to joining workers.
 import ArgumentParser
 import Master
 import Network
@@ -20,7 +20,7 @@ struct NetworkArguments: ParsableArguments {
         help: "Route traffic to Services, unless another program does. Workers that join get the masters' value.")
     var proxy = true
 
-    /// For workers that join.
+    /// Copies the network settings into the master's configuration, which passes them to workers that join.
     func tell(_ configuration: inout MasterConfiguration) {
         configuration.overlay = overlay
         configuration.hasPolicies = networkPolicy

@@ -131,14 +131,19 @@ struct HostImages {
         ImageNames.plain(try run(["list", "-q"]))
     }
 
-    /// `ctr images` on the host; the worker must run.
+    /// Runs `ctr images` on the host, whose worker must be running.
     @discardableResult
     func run(_ arguments: [String]) throws -> String {
         guard let pid = HostProcess(layout: layout, host: host).initPid else {
             throw CommandFailure("\(host.name) does not run")
         }
-        return try Subprocess.run(
+        var words =
             ["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "-n", "k8s.io", "images"]
-                + arguments, timeoutSeconds: OwnImages.importSecondsMax)
+            + arguments
+        // The archive is opened on the machine: a host may see an earlier file of that name, or none.
+        if arguments.first == "import", let archive = words.popLast() {
+            words = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + words
+        }
+        return try Subprocess.run(words, timeoutSeconds: OwnImages.importSecondsMax)
     }
 }

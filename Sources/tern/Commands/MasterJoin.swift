@@ -1,6 +1,6 @@
-// Makes this machine a further master: fetches the encrypted identity with the token, decrypts it with the key in the
-// operator's command, adds this machine as a member, and starts the master. The cluster keeps its majority, since a new
-// member votes only after it has the data. Every step may be repeated.
+// Joins this machine to a cluster as another master. It fetches the encrypted CAs and keys with the token, decrypts
+// them with the key in the join command, adds this machine as a member, and starts the master. The cluster keeps its
+// majority, because the new member votes only after it has caught up. Every step is idempotent.
 import API
 import APIClient
 import ArgumentParser
@@ -66,8 +66,8 @@ struct MasterJoin {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
-    /// Removes the master of this name from the cluster when it was another machine that answers no more. Throws when
-    /// it answers. Nothing here is changed: the identity stands in a folder of its own meanwhile.
+    /// Removes the master with this name from the cluster, if it was another machine and no longer responds. Throws if
+    /// it does respond. Nothing changes on this machine: the identity is in a temporary directory meanwhile.
     private func takePlace(_ contents: [String: String]) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
@@ -91,7 +91,7 @@ struct MasterJoin {
         say("The master \(name) at \(former.host), which does not answer, is no member any more.")
     }
 
-    /// Only this machine may fail to reach it: the other masters know whether it takes part.
+    /// Throws unless the other masters confirm that `former` is down. It may be unreachable only from this machine.
     private func requireSilence(
         of former: KnownMember, _ access: ClusterAccess.Access, _ identity: String
     ) async throws {
@@ -109,7 +109,7 @@ struct MasterJoin {
     private static func answers(_ place: Backend, _ tls: ClientTLS) async throws -> Bool {
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
-        // One that starts again is away for seconds.
+        // A master that is restarting is unreachable for some seconds.
         let deadline = monotonicMilliseconds() + silenceSecondsMax * 1000
         var health = BackendHealth.failed
         while health == .failed, monotonicMilliseconds() < deadline {
@@ -154,7 +154,8 @@ struct MasterJoin {
             "\(last). Tokens of masters end after 2 hours: run 'tern init' on a master for a new command")
     }
 
-    /// The same identity is accepted again. A different one is never replaced automatically.
+    /// Writes the identity directory. An existing identity of the same cluster is accepted; a different one is never
+    /// replaced automatically.
     private func write(_ contents: [String: String]) throws {
         try Files.makeDirectory(identity, mode: 0o700)
         let authority = "\(identity)/ca.crt"
@@ -227,7 +228,7 @@ struct MasterJoin {
         }
         var count = 0
         if isReady {
-            // A master that lost its store may have its former number, too, for a moment.
+            // A master that lost its store may briefly have its old member ID too.
             count = Set(try await access.members().map(\.host)).count
             try await Administrator.admit(access.client)
         }

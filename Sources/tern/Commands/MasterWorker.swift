@@ -1,17 +1,17 @@
-// The worker of a machine that is a master too: a process of its own, so that pods and images cost the master no
-// latency and a fault of one leaves the other alone. `tern master --worker` keeps it running. When the master dies, the
-// worker goes on, and the next master finds it; it replaces a worker of another program or with other flags.
+// Runs a worker on a master's machine. It is a separate process, so that pods add no latency to the master and a crash
+// of one does not affect the other. `tern master --worker` supervises it. The worker outlives the master; the next
+// master adopts it, or replaces it if its binary or flags differ.
 import ArgumentParser
 import Logging
 import Operations
 import Worker
 
 struct MasterWorker {
-    /// Pods that do not tolerate masters stay away.
+    /// The taint that keeps pods off masters unless they tolerate it.
     static let taint = "node-role.kubernetes.io/control-plane=:NoSchedule"
     private let process: KeptProcess
 
-    /// `directory`: the worker's data. `flags`: of `tern worker`.
+    /// `directory` holds the worker's data, and `flags` are those of `tern worker`.
     init(directory: String, flags: [String], logger: Logger) throws {
         try Files.makeDirectory(directory, mode: 0o700)
         process = KeptProcess(

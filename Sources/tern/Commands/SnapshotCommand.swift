@@ -65,6 +65,9 @@ struct SnapshotCommand: AsyncParsableCommand {
                 witness: cluster.witness)
             say("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
             say("cluster \(String(cluster.number, radix: 16)), member \(new.name) in \(dataDir)")
+            if ForeignStore.isForeign(count: { contents.records.count($0) }) {
+                say("note: \(ForeignStore.explanation)")
+            }
         }
 
         private func target() throws -> SnapshotTarget { try SnapshotTarget(at: at, revision: revision) }
@@ -97,7 +100,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 }
 
 extension SnapshotTarget {
-    /// From the options `--at` and `--revision`.
+    /// Parses the options `--at` and `--revision`.
     init(at: String?, revision: Int64?) throws {
         switch (at, revision) {
         case (nil, nil): self = .latest
@@ -159,7 +162,7 @@ struct NewClusterArguments: ParsableArguments {
 
 /// Parses times that users write.
 enum UnixTime {
-    /// `2026-01-31T13:00:00Z` or seconds since 1970; nil: it is neither.
+    /// Parses `2026-01-31T13:00:00Z` or seconds since 1970; nil if the text is neither.
     static func milliseconds(_ text: String) -> Int64? {
         if let seconds = Int64(text), seconds >= 0, seconds < 1 << 40 { return seconds * 1000 + 999 }
         guard let match = text.wholeMatch(of: #/(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z/#) else { return nil }

@@ -1,5 +1,5 @@
-// `tern upgrade plan`: looks at a running cluster and tells how it gets to the version of this program. It changes
-// nothing.
+// `tern upgrade plan`: inspects a running cluster and prints the steps that upgrade it to this binary's version. It
+// changes nothing.
 import API
 import APIClient
 import ArgumentParser
@@ -55,12 +55,12 @@ struct UpgradeCommand: ParsableCommand {
                 formats: (format, max(format, Int(EntryFormat.compressedValues))),
                 backupAge: saved.map { now - $0 }, backupCommand: cluster.backupCommand)
             plan.targetBuild = ProgramBuild.current
-            plan.findings = Diagnosis.masters(masters, now: now) + Diagnosis.nodes(nodes)
+            plan.diagnose(masters: masters, nodes: nodes, now: now)
             say(plan.text)
             if !plan.problems.isEmpty { throw ExitCode(1) }
         }
 
-        /// Kubelets that are asked for their commit at the same time.
+        /// The maximum number of kubelets that are asked for their commit concurrently.
         private static let requestsMax = 16
 
         /// A Node has only the version. The commit comes from the kubelet's metrics, which cannot be stale after a
@@ -123,14 +123,18 @@ struct UpgradeCommand: ParsableCommand {
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
             let first = layout.masters[0]
+            // A host keeps its writes outside the cluster's directory to itself: another folder needs only its network.
+            let entry =
+                backups == nil
+                ? "tern host \(first.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(first)))"
             return Cluster(
                 home: .developmentCluster, identity: layout.pki, access: try layout.openMasters(), backups: folder,
                 backupCommand:
-                    "tern host \(first.name) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
+                    "\(entry) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
                     + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
         }
 
-        /// Without a valid authority no request succeeds.
+        /// Throws if the cluster's CA has expired, because no request can succeed then.
         private func checkAuthority(_ access: ClusterAccess.Access) throws {
             let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
             guard end < Timestamp.nowSeconds() else { return }

@@ -11,7 +11,7 @@ struct Host: Hashable {
     enum Role: String { case master, worker }
     var name: String
     var role: Role
-    /// Its addresses on the switch, one for each of the cluster's families.
+    /// The host's addresses on the switch, one for each of the cluster's families.
     var addresses: [String]
     /// The one of the primary family.
     var address: String { addresses[0] }
@@ -40,13 +40,13 @@ struct Layout {
     var workers: [Host] { hosts.filter { $0.role == .worker } }
     /// The hosts that run pods.
     var nodes: [Host] { hasMasterWorkers ? hosts : workers }
-    /// Masters run a worker, too: as `tern up` was told last.
+    /// Whether masters also run a worker, according to the last `tern up`.
     var hasMasterWorkers: Bool { Files.exists(masterWorkersFile) }
     var masterWorkersFile: String { "\(root)/master-workers" }
-    /// Containers have the seccomp profile and the limit of processes with which new clusters begin.
+    /// Whether containers get the seccomp profile and the process limit that are the defaults of new clusters.
     var limitsPods: Bool { Files.exists(podLimitsFile) }
     var podLimitsFile: String { "\(root)/pod-limits" }
-    /// Further flags of `tern worker`: as `tern up` was told last.
+    /// Extra flags for `tern worker`, from the last `tern up`.
     var workerOptions: [String] {
         let text = Result(catching: { try Files.text(workerOptionsFile) }).success ?? ""
         return text.split(whereSeparator: \.isWhitespace).map(String.init)
@@ -55,13 +55,13 @@ struct Layout {
     func host(_ name: String) -> Host? { hosts.first { $0.name == name } }
 
     private static func familiesFile(_ clone: String) -> String { "\(clone)/.tern/ip-families" }
-    /// Has the cluster's address families.
+    /// The file that records the cluster's address families.
     var familiesFile: String { Self.familiesFile(clone) }
     /// The gateway's addresses inside the switch.
     var gatewayAddresses: [String] { addresses.hosts(1) }
     /// The hosts' DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
-    /// The same addresses as ranges of routes, which workers of earlier releases had.
+    /// The addresses for load balancers, as the route ranges that workers of earlier releases had.
     let loadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]
@@ -87,7 +87,7 @@ struct Layout {
     func namespacePath(_ name: String) -> String { "/run/netns/\(name)" }
     func cgroup(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
 
-    /// `m1=https://10.89.0.11:2380,...`
+    /// The value of `--initial-cluster`: `m1=https://10.89.0.11:2380,...`.
     var initialCluster: String {
         masters.map { "\($0.name)=https://\($0.address.bracketed):\(peerPort)" }.joined(separator: ",")
     }
@@ -111,6 +111,17 @@ struct Layout {
 
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
     static func toStart() throws -> Layout {
+        let layout = try currentOrNew()
+        // The path becomes part of the options of overlay mounts, and of a string in containerd's configuration.
+        if let found = layout.clone.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
+            throw CommandFailure(
+                "the cluster cannot stand in \(layout.clone): containerd cannot use a path that contains "
+                    + "\(Go.quote(String(found))); rename the directory or use another one")
+        }
+        return layout
+    }
+
+    private static func currentOrNew() throws -> Layout {
         do { return try current() } catch is CommandFailure {
             let folder = currentDirectory()
             if let why = unfit(folder) { throw CommandFailure("the cluster cannot stand in \(folder): \(why)") }

@@ -1,5 +1,5 @@
-// The administrators' kubeconfigs: one for daily work, whose group has a binding that can be deleted, and one for
-// emergencies, whose group nothing limits.
+// Writes the administrators' two kubeconfigs: one for daily work, which deleting its group's binding revokes, and an
+// irrevocable one for emergencies.
 import API
 import Access
 import Master
@@ -9,7 +9,7 @@ import Worker
 
 enum Administrator {
     static let name = "tern-admin"
-    /// For emergencies, beside the other one.
+    /// The name of the second administrator kubeconfig, which is for emergencies.
     static let emergencyFile = "super-admin.conf"
     private static let waitSeconds = 30
 
@@ -23,7 +23,7 @@ enum Administrator {
                 _ = try await client.get(.clusterRoles, namespace: nil, name: "cluster-admin")
                 return
             } catch {
-                // A new cluster gets its first objects just now.
+                // A new cluster is just creating its first objects.
                 let isEarly = error.isNotFound || error.code >= 500
                 if !isEarly {
                     return complain("the group \(Administrators.group) gets no rights: \(error.message)")

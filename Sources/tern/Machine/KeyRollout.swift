@@ -1,5 +1,6 @@
-// Brings the files of this machine's identity directory to every master, one after the other, and waits until masters
-// and nodes use them. Every step may be interrupted and repeated: the directory says how far the replacement is.
+// Distributes the key files of this machine's `pki` directory to every master in turn, and waits until masters and
+// nodes use them. Every step can be interrupted and repeated, because the directory itself shows the progress of the
+// rotation.
 import API
 import APIClient
 import Logging
@@ -49,7 +50,7 @@ struct KeyRollout {
 
     func close() async { await access.client.shutdown() }
 
-    /// Reissues the administrators' files of this machine, which the cluster's authority signs.
+    /// Reissues the administrators' files of this machine, which the cluster's CA signs.
     func renewFiles(_ key: ClusterKey) throws {
         if isLocal && key == .cluster { try Administrator.renewFiles(directory) }
     }
@@ -108,7 +109,7 @@ struct KeyRollout {
             throw CommandFailure(
                 "\(place.name) runs an earlier version: upgrade all masters first ('tern upgrade plan')")
         }
-        // As one that does not answer at all: it may be starting.
+        // Treated like a master that does not respond: it may be starting.
         if answer.status == 429 || answer.status >= 500 {
             throw Status.failure("", "status \(answer.status)", code: answer.status)
         }
@@ -158,7 +159,7 @@ struct KeyRollout {
 
     // MARK: - Nodes
 
-    /// Why which node does not follow yet.
+    /// The nodes that have not caught up yet, each with the reason.
     func problems(_ plan: KeyPlan) async throws -> [(node: String, why: String)] {
         try await access.client.list(.nodes, namespace: nil, ListOptions()).items.compactMap { node in
             plan.problem(node).map { (node.name, $0) }

@@ -1,4 +1,4 @@
-// What `tern doctor` finds on this machine itself: services, ports, settings, network. It changes nothing.
+// The checks of `tern doctor` on this machine itself: services, ports, settings and network. They change nothing.
 import API
 import Glibc
 import NetPKI
@@ -17,7 +17,7 @@ struct MachineHealth {
         try service(.worker, settings) + certificate(settings) + address(settings) + network(settings)
     }
 
-    /// `settings`: the worker's, if there is one already.
+    /// Checks the firewall and the default route. `settings` are the worker's, if there is one already.
     func network(_ settings: ServiceFlags?) throws -> [Finding] {
         let family = CIDR.list(settings?["--cluster-cidr"] ?? "")?.first?.family ?? .v4
         return MachineFirewall.findings(settings) + [try defaultRoute(family)]
@@ -46,7 +46,7 @@ struct MachineHealth {
             : [Finding(subject, "it does not start with the machine", remedy: "systemctl enable \(unit)")]
     }
 
-    /// The files of a running store may be deleted: it goes on, and has nothing at its next start.
+    /// The files of a running store may be deleted: it continues, and has nothing at its next start.
     private func store(_ settings: ServiceFlags) throws -> [Finding] {
         let store = "\(settings["--data-dir"] ?? machine.dataDir)/store"
         guard !Files.exists("\(store)/state.sqlite"), MachineServices.hasSystemd else { return [] }
@@ -102,7 +102,7 @@ struct MachineHealth {
 
     // MARK: - Network
 
-    /// `family`: the cluster's main one.
+    /// Checks for a default route in `family`, the cluster's primary one.
     private func defaultRoute(_ family: IPFamily) throws -> Finding {
         let hasOne =
             family == .v4

@@ -1,5 +1,4 @@
-// The keys for encrypted values of a snapshot: those of this master, and those in the backup itself, which may be
-// older.
+// Collects the keys for decrypting a snapshot's values: this master's, and those in the backup, which may be older.
 import API
 import KVCore
 import Master
@@ -10,7 +9,7 @@ import Operations
 struct PastKeys {
     private var rings: [KeyRing] = []
 
-    /// Files that are missing are left out.
+    /// Reads encryption configurations. Missing files are skipped.
     init(_ files: [String?]) throws {
         for file in files.compactMap({ $0 }) where PrivateFile.exists(file) {
             let text = Array(try PrivateFile.read(file).utf8)

@@ -18,10 +18,10 @@ enum ProgramRestart {
         if !isAsked.load(ordering: .sequentiallyConsistent) { ServiceNotice.stopping() }
     }
 
-    /// Returns when nobody asked.
+    /// Restarts the program if that was requested, and otherwise returns.
     static func runIfAsked() throws {
         guard isAsked.load(ordering: .sequentiallyConsistent) else { return }
-        // Sockets and files of this process are not the next one's.
+        // The new process must not inherit this one's sockets and files.
         for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > 2 {
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }

@@ -1,4 +1,4 @@
-// Which masters answer a worker: `tern doctor` asks them with the node's own certificate.
+// Checks for `tern doctor` which masters respond to a worker, using the node's own certificate.
 import API
 import Logging
 import NIOCore
@@ -12,7 +12,7 @@ import Worker
 struct WorkerMasters {
     private static let answerSecondsMax: Int64 = 5
     private let configured: [Backend]
-    /// Those that the cluster named last.
+    /// The masters that the cluster named last.
     private let known: [Backend]
     private let files: NodeFiles
 

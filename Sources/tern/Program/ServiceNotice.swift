@@ -1,5 +1,5 @@
-// Notices to the service manager that started this process: that it is ready, and that it ends. The protocol is the
-// one of sd_notify(3), datagrams to the socket that $NOTIFY_SOCKET names. It must never fail a service.
+// Tells systemd that this service is ready or stopping, by the protocol of sd_notify(3): datagrams to the socket in
+// $NOTIFY_SOCKET. A failed notification must never fail the service.
 import CLinux
 import Glibc
 
@@ -7,25 +7,25 @@ enum ServiceNotice {
     private static let variable = "NOTIFY_SOCKET"
     private static let sendSecondsMax = 5
 
-    /// The socket's name; nil: nobody waits for notices. Programs that this one starts must not speak for it, so the
-    /// variable is removed.
+    /// The name of the notification socket; nil if no service manager listens. The variable is removed, so that child
+    /// processes do not send notices for this one.
     private static let socketName: String? = {
         guard let name = getenv(variable).map({ String(cString: $0) }), !name.isEmpty else { return nil }
         unsetenv(variable)
         return name
     }()
 
-    /// Call it before other programs are started.
+    /// Reads and removes the variable. Call it before other programs are started.
     static func prepare() { _ = socketName }
 
-    /// The service does its work from now on, or waits for other machines only: whoever starts several machines one
-    /// after the other must not wait for the later ones.
+    /// Reports readiness. A service that only waits for other machines counts as ready, so that starting machines one
+    /// after the other does not block.
     static func ready(_ status: String) { send("READY=1\nSTATUS=\(status)") }
 
     /// The process will end soon. Then it must: the manager kills it after the unit's time.
     static func stopping() { send("STOPPING=1") }
 
-    /// For a program that takes the place of this one in the same process.
+    /// Restores the environment variable, for a program that replaces this one in the same process.
     static func prepareReplacement() { if let socketName { setenv(variable, socketName, 1) } }
 
     private static func send(_ text: String) {

@@ -1,5 +1,5 @@
-// Waiting for SIGTERM or SIGINT. A handler only counts them: the main thread of an async program is parked by the
-// runtime with every signal let through, so that blocking them and waiting for them elsewhere would end the process.
+// Waits for SIGTERM or SIGINT, with a handler that only counts them. Blocking the signals and waiting on another thread
+// would not work: the Swift runtime parks the main thread with all signals unblocked, so they would kill the process.
 import Glibc
 import Synchronization
 
@@ -14,9 +14,9 @@ enum Signals {
     /// Whether the process waits for a signal, or will soon.
     private static let isAwaited = Atomic(true)
 
-    /// From here on the signals no longer end the process: `wait` returns for them. With `endsEarly` they end it until
-    /// `wait` is called: for a start that may last as long as other members are away, and that may stop at any point.
-    /// (The default action of a signal would not end the first process of a container.)
+    /// Makes SIGTERM and SIGINT wake `wait` instead of ending the process. With `endsEarly` they still end it until
+    /// `wait` is called; that is for a start that may wait long for other members and may stop at any point. (A
+    /// signal's default action would not end the first process of a container.)
     static func block(endsEarly: Bool = false) {
         // Creates the semaphore before a handler needs it.
         _ = arrived

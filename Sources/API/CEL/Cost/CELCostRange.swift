@@ -1,4 +1,4 @@
-// Ranges of costs and sizes. Their upper end never overflows.
+// Minimum and maximum of a CEL cost or size estimate. The maximum saturates instead of overflowing.
 
 /// The lowest and highest possible cost or size.
 package struct CELCostRange: Sendable, Hashable {
@@ -24,7 +24,7 @@ package struct CELCostRange: Sendable, Hashable {
         return isOver ? .max : product
     }
 
-    /// Rounded up.
+    /// The product, rounded up; it saturates instead of overflowing.
     private static func product(_ a: UInt64, _ factor: Double) -> UInt64 {
         let product = (Double(a) * factor).rounded(.up)
         return product < 0x1p64 ? UInt64(product) : .max

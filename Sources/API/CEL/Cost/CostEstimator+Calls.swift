@@ -1,4 +1,4 @@
-// Estimates the cost of calls with values of unknown size; `Price` computes it for given ones.
+// Estimates the cost of CEL function calls before the argument values are known. `Price` computes the actual cost.
 
 extension CostEstimator {
     struct CallCost {
@@ -179,7 +179,7 @@ extension CostEstimator {
     ]
 }
 
-// Functions of texts and lists.
+// String and list functions.
 extension CostEstimator {
     /// The size of a list's elements, from the schema if the list is data.
     private func elementSize(_ list: Expression) -> Size {

@@ -1,6 +1,6 @@
-// Estimates the cost of an expression without running it: the sizes of data come from the schema (`maxLength`,
-// `maxItems`), those of computed values from the functions that compute them. A CustomResourceDefinition whose rules
-// may cost too much is refused, so the figures are upstream's.
+// Estimates the cost of a CEL expression without running it. Sizes of input data come from the schema (`maxLength`,
+// `maxItems`), and sizes of computed values from the functions that produce them. The estimate decides whether a
+// CustomResourceDefinition is accepted, so it must match Kubernetes' estimate.
 
 struct CostEstimator {
     typealias Size = CELCostRange
@@ -224,7 +224,7 @@ extension CostEstimator {
                 guard let element = schema.element, !schema.isDynamic else { return nil }
                 schema = element
             case (.keys, .map): schema = .string
-            // Attributes of devices: texts of unknown names, but of a known size.
+            // Device attributes: strings with unknown names but a known maximum size.
             case (.field, .map(let element)) where element.isDynamic && element.sizeMax > 0: schema = element
             case (.field(let name), .object(let properties)):
                 guard let property = properties[name] else { return nil }

@@ -1,8 +1,8 @@
-// Fields, members and elements of values: `a.b`, `a[b]`, `has(a.b)`.
+// CEL evaluation of field selection, indexing and presence tests: `a.b`, `a[b]`, `has(a.b)`.
 import API
 
 enum Access {
-    /// nil when the field is not there.
+    /// The value of a field; nil if it is absent.
     static func field(_ name: String, of value: CELValue, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         switch value {
         case .map(.data(let object, let schema)):
@@ -24,7 +24,7 @@ enum Access {
         }
     }
 
-    /// nil when there is no such element or member.
+    /// The element or member at `key`; nil if there is none.
     static func element(_ key: CELValue, of value: CELValue, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         if case .string(let name) = key { return try field(name, of: value, &frame) }
         switch value {
@@ -59,7 +59,7 @@ enum Access {
         return CELFailure("no such key: \(key.plainText)")
     }
 
-    /// `key in map`.
+    /// Evaluates `key in map`.
     static func has(_ key: CELValue, _ map: CELMap, _ frame: inout Frame) throws(CELFailure) -> Bool {
         if case .entries(let entries) = map { return CELKey(key).map(entries.has) ?? false }
         return try element(key, of: .map(map), &frame) != nil

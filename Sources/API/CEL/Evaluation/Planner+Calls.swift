@@ -1,5 +1,5 @@
-// The planner's calls: logical operators that ignore a failing side if the other one decides, conditionals,
-// comparisons, and the functions of libraries.
+// Compiles CEL calls to closures: logical operators (which ignore an error on one side if the other side decides the
+// result), conditionals, comparisons and library functions.
 
 extension Planner {
     mutating func call(
@@ -21,7 +21,7 @@ extension Planner {
         return library(function, plans, expression.overloads)
     }
 
-    /// Either side may fail or have a wrong type if the other one decides the result.
+    /// Plans `&&` or `||`. Either side may fail or have a wrong type if the other one decides the result.
     private mutating func logic(_ arguments: [Expression], isAnd: Bool) -> Plan {
         let left = plan(arguments[0]).run
         let right = plan(arguments[1]).run
@@ -51,7 +51,7 @@ extension Planner {
         return Plan(run, bare: run)
     }
 
-    /// `a.or(b)`, `a.orValue(b)`: the other side runs only if it is needed.
+    /// Plans `a.or(b)` or `a.orValue(b)`. `b` is evaluated only if it is needed.
     private mutating func alternative(_ target: Expression, _ argument: Expression, isValue: Bool) -> Plan {
         let (first, second) = (plan(target).run, plan(argument).run)
         return Plan { frame in

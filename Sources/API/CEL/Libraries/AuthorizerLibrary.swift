@@ -1,5 +1,5 @@
-// `authorizer.group('apps').resource('deployments').namespace('default').check('create').allowed()`: expressions ask
-// the API server's authorizers through `CELAuthorizer`.
+// The CEL `authorizer` library, as in `authorizer.group('apps').resource('deployments').check('create').allowed()`.
+// Expressions query the API server's authorizers through `CELAuthorizer`.
 import API
 
 /// An access check: whether a user may carry out a request.
@@ -91,7 +91,7 @@ enum AuthorizerLibrary {
         return text
     }
 
-    /// `resourceCheck.namespace('a')`.
+    /// An overload that sets one attribute of a resource check, such as `resourceCheck.namespace('a')`.
     private static func detail(
         _ function: String, _ id: String, price: Price = .unit, _ change: @escaping Change
     ) -> Overload {

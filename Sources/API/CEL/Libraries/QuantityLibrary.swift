@@ -1,4 +1,4 @@
-// Amounts of resources: `quantity('500m').isLessThan(quantity('1'))`.
+// The CEL library for resource quantities: `quantity('500m').isLessThan(quantity('1'))`.
 import API
 
 enum QuantityLibrary {
@@ -19,7 +19,7 @@ enum QuantityLibrary {
         return a < b ? -1 : a == b ? 0 : 1
     }
 
-    /// nil when the amount is no whole number of 64 bits.
+    /// The quantity as an integer; nil if it is not a whole number.
     private static func whole(_ value: CELValue) throws(CELFailure) -> Int64? {
         let quantity = try quantity(value)
         return quantity.isWhole ? quantity.value : nil

@@ -1,4 +1,5 @@
-// `'%s is %d'.format([name, 5])`. As in upstream, numbers with fractions have the American English format.
+// The CEL string function `format`, as in `'%s is %d'.format([name, 5])`. As in Kubernetes, decimal numbers use the
+// American English format.
 
 enum TextFormat {
     static let digitsDefault = 6
@@ -48,7 +49,7 @@ enum TextFormat {
         return written
     }
 
-    /// nil for an unknown verb.
+    /// Formats a value for one verb; nil if the verb is unknown.
     private static func write(_ value: CELValue, _ verb: Unicode.Scalar, _ digits: Int) throws(CELFailure) -> String? {
         switch verb {
         case "s": return try string(value)
@@ -71,7 +72,7 @@ enum TextFormat {
         CELFailure("error during formatting: \(message), was given \(value.runtimeType.name)")
     }
 
-    /// The reason why a clause accepts no value of a type; nil: it may accept one.
+    /// The error if a verb accepts no value of this type; nil if it may accept one.
     static func refusal(_ verb: Unicode.Scalar, _ type: CELType) -> String? {
         let numbers: Set<CELType> = [.int, .uint]
         let wanted: (types: Set<CELType>, message: String)
@@ -109,7 +110,7 @@ enum TextFormat {
         throw refused("\(clause) clause can only be used on doubles", value)
     }
 
-    /// `1234567.5` as `1,234,567.5`.
+    /// Inserts thousands separators: `1234567.5` becomes `1,234,567.5`.
     private static func grouped(_ text: String) -> String {
         let special = ["NaN": "NaN", "+Inf": "\u{221E}", "-Inf": "-\u{221E}"]
         if let known = special[text] { return known }
@@ -123,7 +124,7 @@ enum TextFormat {
         return (isNegative ? "-" : "") + whole + (parts.count > 1 ? "." + parts[1] : "")
     }
 
-    /// `1.5e+03` as `1.5 x 10 to the 03`, in small raised digits.
+    /// Formats `1.5e+03` as `1.5 x 10` with a superscript exponent.
     private static func scientific(_ text: String) -> String {
         let parts = text.split(separator: "e")
         guard parts.count == 2 else { return grouped(text) }
@@ -195,7 +196,7 @@ enum TextFormat {
             + "}"
     }
 
-    /// Inside lists and maps, values have the form of literals.
+    /// Formats a value as a literal, the form that it has inside lists and maps.
     private static func literal(_ value: CELValue) throws(CELFailure) -> String {
         switch value {
         case .string, .bytes:

@@ -1,10 +1,10 @@
-// Offsets from UTC: `+05:30`, or the name of a zone, whose rules come from the system's database. Each file is read
-// once. This is the only I/O of the module.
+// Resolves a time zone for CEL: either a fixed offset (`+05:30`) or a zone name from the system's tz database. Each
+// zone file is read once. This is the module's only I/O.
 import API
 import Synchronization
 
 enum TimeZones {
-    /// The most zones that are cached; there are about 600 names.
+    /// The maximum number of cached zones; there are about 600 names.
     private static let keptMax = 1000
     private static let known = Mutex<[String: ZoneRules]>([:])
 
@@ -15,7 +15,7 @@ enum TimeZones {
         return try rules(name).offset(at: seconds)
     }
 
-    /// `-08:00`, `02:00`.
+    /// Parses a fixed offset such as `-08:00` or `02:00`.
     private static func fixed(_ text: String) throws(CELFailure) -> Int64 {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         for part in parts where Int64(part) == nil {

@@ -1,4 +1,4 @@
-// Parses patterns. Errors are those of Go's `regexp`, which clients see in messages.
+// Parses regular expressions. Error messages match Go's `regexp`, because clients see them.
 
 indirect enum PatternNode {
     case empty
@@ -87,7 +87,7 @@ struct PatternParser {
         return .set(set)
     }
 
-    /// nil for a group that only changes the flags.
+    /// Parses one atom; nil for a group that only changes the flags.
     private mutating func atom() throws(CELFailure) -> PatternNode? {
         let scalar = text[at]
         switch scalar {
@@ -236,7 +236,8 @@ extension PatternParser {
         return literal(scalar)
     }
 
-    /// `\d`, `\pL`, `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are refused.
+    /// Parses a class such as `\d`, `\pL` or `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are
+    /// refused.
     private mutating func namedSet() throws(CELFailure) -> ScalarSet? {
         guard at + 1 < text.count, text[at] == "\\" else { return nil }
         let letter = text[at + 1]

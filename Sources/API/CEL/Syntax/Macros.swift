@@ -1,5 +1,5 @@
-// Macros: calls that the parser replaces by folds and tests (`has`, `all`, `exists`, `map`, ...). The trees are
-// upstream's, so that costs and messages are the same.
+// Expands CEL macros (`has`, `all`, `exists`, `map`, ...) to comprehensions and presence tests. The resulting trees
+// match cel-go's, so that costs and error messages are the same.
 
 /// Builds the tree of one macro. Messages about any of its nodes point to the call.
 private struct Expansion {
@@ -43,14 +43,14 @@ private struct Expansion {
         return Expression(.fold(fold), at: offset)
     }
 
-    /// `filter ? step : accumulator`.
+    /// Builds `filter ? step : accumulator`, or just `step` without a filter.
     func only(_ filter: Expression?, _ step: Expression) -> Expression {
         filter.map { call(Operator.conditional, $0, step, result) } ?? step
     }
 }
 
 extension Parser {
-    /// nil: the call is not a macro.
+    /// Expands a macro call; nil if the call is not a macro.
     mutating func expandMacro(
         _ function: String, target: Expression?, _ arguments: [Expression], at offset: Int
     ) throws(Stop) -> Expression? {
@@ -84,7 +84,7 @@ extension Parser {
         return Expression(.select(operand, field: field, isTest: true), at: make.offset)
     }
 
-    /// The names of a fold's variables; nil: a mistake was reported.
+    /// The names of a fold's variables; nil after an error was reported.
     private mutating func variables(_ arguments: ArraySlice<Expression>, _ message: String) -> [String]? {
         var names: [String] = []
         for argument in arguments {

@@ -1,5 +1,5 @@
-// Parses the strongest bindings: literals, names, constructors, and the selections and calls that follow them with `.`,
-// `[` and `(`.
+// Parses the CEL expressions with the highest precedence: literals, names, constructors, and the selections, indexes
+// and calls that follow them.
 
 extension Parser {
     mutating func member(isSigned: Bool) throws(Stop) -> Expression {
@@ -38,7 +38,7 @@ extension Parser {
         return try node(kind, at: dot.range.lowerBound)
     }
 
-    /// nil: the name is in backquotes, which are not allowed here.
+    /// Reads a field name; nil if it is in backquotes and the options do not allow that.
     private mutating func fieldName(_ expected: String) throws(Stop) -> String? {
         let name = token
         switch name.kind {

@@ -1,13 +1,12 @@
-// Parses tokens into a tree, by recursive descent. The first syntax error ends the parsing; messages are those of
-// upstream's parser. Nesting is limited, and chains of `&&` and `||` become balanced trees, so that no text exhausts
-// the stack.
+// The CEL parser, by recursive descent. It stops at the first syntax error, with cel-go's message. Nesting is limited,
+// and chains of `&&` and `||` become balanced trees, so that no input can overflow the stack.
 
 struct Parser {
     /// Extensions of the standard syntax.
     struct Options: Sendable {
-        /// `cel.bind(x, value, expression)`.
+        /// Whether `cel.bind(x, value, expression)` is allowed.
         var hasBindings = false
-        /// `` a.`b-c` ``.
+        /// Whether names in backquotes are allowed: `` a.`b-c` ``.
         var hasEscapedNames = false
     }
 
@@ -151,7 +150,7 @@ struct Parser {
     }
 }
 
-// Operators, from the weakest to the strongest binding.
+// Operators, from the lowest to the highest precedence.
 extension Parser {
     mutating func expression() throws(Stop) -> Expression {
         depth += 1
@@ -173,7 +172,7 @@ extension Parser {
         try node(.call(function, target: nil, arguments: arguments), at: token.range.lowerBound)
     }
 
-    /// `a || b || c`, and within it `a && b && c`.
+    /// Parses `a || b || c` or `a && b && c`, depending on `symbol`.
     private mutating func logic(_ symbol: Symbol) throws(Stop) -> Expression {
         var terms = [symbol == .or ? try logic(.and) : try binary(0)]
         var operators: [Int] = []

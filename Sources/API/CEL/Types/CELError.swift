@@ -1,5 +1,5 @@
-// The errors of the module: issues of a text that does not compile, and failures of an evaluation. Messages are
-// upstream's, since clients show and match them.
+// CEL errors: compile errors and evaluation failures. The messages match Kubernetes', because clients show and match
+// them.
 
 /// The reason why an evaluation has no value: `no such key: a`, `division by zero`.
 package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
@@ -20,13 +20,13 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
         self.kind = kind
     }
 
-    /// Closures throw any error; in this module all are failures.
+    /// Recovers the failure from an untyped error that a closure threw.
     init(_ error: any Error) { self = error as? CELFailure ?? CELFailure("\(error)") }
 
     package var description: String { message }
 
-    /// For operators whose result one side can decide: returns the failure to keep until then. Throws one that ends the
-    /// whole evaluation.
+    /// For `&&`, `||` and similar operators: returns a failure that the other operand may still override. Throws a
+    /// failure that ends the whole evaluation.
     static func absorbed(_ error: any Error, after first: CELFailure?) throws(CELFailure) -> CELFailure {
         let failure = CELFailure(error)
         if failure.kind != .value { throw failure }
@@ -41,9 +41,9 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 /// One mistake in a text.
 package struct CELIssue: Sendable, Hashable {
     package let message: String
-    /// Counts from 1.
+    /// The line, counted from 1.
     package let line: Int
-    /// Counts characters from 1; 0 where the issue has no place.
+    /// The column in characters, counted from 1; 0 if the issue has no position.
     package let column: Int
 }
 
@@ -82,7 +82,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// Each issue with its line and a mark below the place, in upstream's format.
     package var description: String { verdict ?? issues.map(text).joined(separator: "\n") }
 
-    /// The text in upstream's refusals of objects.
+    /// The message that Kubernetes shows when it rejects the object with this expression.
     package var detail: String { verdict ?? "compilation failed: \(description)" }
 
     private func text(_ issue: CELIssue) -> String {
@@ -99,7 +99,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
 
 /// A mistake by its offset in the text.
 struct Problem {
-    /// In characters; -1: the issue concerns the whole text.
+    /// The position in characters; -1 if the problem concerns the whole expression.
     let offset: Int
     let message: String
 }

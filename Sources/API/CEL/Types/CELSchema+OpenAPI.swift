@@ -1,11 +1,11 @@
-// Turns the schema of a CustomResourceDefinition (`openAPIV3Schema`) into the shape that expressions see. Parts that
-// expressions may not read are left out: properties without a type, and lists and maps of them. Sizes without a limit
-// are estimated from the largest request, as in upstream, since the cost estimates of rules depend on them.
+// Turns the schema of a CustomResourceDefinition (`openAPIV3Schema`) into a `CELSchema`. Parts that expressions may not
+// read are left out: properties without a type, and lists and maps of them. Sizes without a limit are estimated from
+// the largest request, as in Kubernetes, since the cost estimates of rules depend on them.
 import API
 
 extension CELSchema {
-    /// nil: expressions cannot read such data. At the root of a resource, `apiVersion`, `kind` and the object's name
-    /// always exist. `name` is the name of the root's type.
+    /// Converts an OpenAPI schema; nil if expressions cannot read such data. At the root of a resource, `apiVersion`,
+    /// `kind` and the object's name always exist. `name` is the name of the root's type.
     package convenience init?(openAPI schema: JSON, isResourceRoot: Bool, name: String = "selfType") {
         guard let made = OpenAPISchema(schema, isResourceRoot: isResourceRoot).declared(name) else { return nil }
         self.init(

@@ -1,6 +1,6 @@
-// The shape of the data that an expression reads. Schemas of CustomResourceDefinitions, the table of built-in kinds and
-// the variables of policies are all converted to it. The checker reads the types, the evaluator the meaning of the data
-// (a text with format `date-time` is a time), and the estimate the sizes. Immutable.
+// The schema of the data that a CEL expression reads. Schemas of CustomResourceDefinitions, the table of built-in kinds
+// and the variables of policies are all converted to it. The checker reads the types, the evaluator the meaning of the
+// data (a text with format `date-time` is a time), and the estimate the sizes. Immutable.
 import API
 
 package final class CELSchema: Sendable {
@@ -14,7 +14,7 @@ package final class CELSchema: Sendable {
         case map(CELSchema)
         /// The properties by their names in expressions (`PropertyName.escape`).
         case object([String: Property])
-        /// Not data of an object: the program that embeds the language provides the values.
+        /// Values that the embedding program provides, rather than data of an object.
         case foreign
     }
 
@@ -62,7 +62,7 @@ package final class CELSchema: Sendable {
     package static let authorizer = CELSchema(type: AuthorizerType.authorizer)
     package static let resourceCheck = CELSchema(type: AuthorizerType.resourceCheck)
 
-    /// For values that are not data of a schema, such as the result of another expression.
+    /// A schema for values that are not object data, such as the result of another expression.
     package convenience init(type: CELType) { self.init(.foreign, type, sizeMax: -1) }
 
     /// A value that may be missing: `oldSelf` with `optionalOldSelf`.

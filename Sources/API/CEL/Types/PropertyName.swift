@@ -1,4 +1,4 @@
-// Names of properties as expressions write them: `a-b` is `a__dash__b`, `namespace` is `__namespace__`.
+// Escapes property names for CEL: `a-b` becomes `a__dash__b`, and `namespace` becomes `__namespace__`.
 
 package enum PropertyName {
     static let reserved: Set<String> = [
@@ -6,7 +6,7 @@ package enum PropertyName {
         "let", "loop", "package", "namespace", "return", "var", "void", "while"
     ]
 
-    /// nil: no expression can name the property.
+    /// The identifier under which expressions refer to a property; nil if its name cannot be escaped.
     package static func escape(_ name: String) -> String? {
         guard let first = name.utf8.first, !isDigit(first) else { return nil }
         if reserved.contains(name) { return "__\(name)__" }

@@ -1,5 +1,4 @@
-// Operators on values. An operator refuses types that it does not support with `no such overload`. Whole numbers never
-// overflow.
+// CEL's arithmetic operators. Unsupported operand types fail with `no such overload`. Integers never wrap around.
 import API
 
 enum Arithmetic {
@@ -84,8 +83,8 @@ enum Arithmetic {
 }
 
 extension CELList {
-    /// `a + b`. Sets and lists with keys are merged as by server-side apply: an element replaces the one with the same
-    /// key.
+    /// Evaluates `a + b`. Sets and keyed lists are merged as by server-side apply: an element replaces the one with the
+    /// same key.
     func joined(_ other: CELList) throws(CELFailure) -> CELList {
         if case .data(let elements, let schema) = self, case .list(_, let identity) = schema.shape, identity != .ordered
         {

@@ -1,4 +1,5 @@
-// Converts data to values by its schema, and values back to data: the result of a mutating policy becomes a patch.
+// Converts JSON to CEL values according to its schema, and back. The reverse turns the result of a mutating policy into
+// a patch.
 import API
 
 extension CELValue {
@@ -78,7 +79,7 @@ extension CELValue {
         }
     }
 
-    /// The value as data. Times and bytes become texts, as in protobuf's JSON.
+    /// The value as JSON. Times and bytes become strings, as in protobuf's JSON mapping.
     package func json() throws(CELFailure) -> JSON {
         switch self {
         case .null: return .null

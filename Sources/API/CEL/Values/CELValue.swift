@@ -1,5 +1,5 @@
-// The values of expressions. Data of objects stays a JSON tree (`CELList.data`, `CELMap.data`), of which an expression
-// reads the parts that it needs; everything else is a plain value. Copies are cheap, and no mutable data is shared.
+// CEL runtime values. Object data stays a JSON tree (`CELList.data`, `CELMap.data`) that expressions read lazily;
+// everything else is a plain value. Copies are cheap, and no mutable data is shared.
 import API
 
 package enum CELValue: Sendable {
@@ -94,7 +94,7 @@ package enum CELValue: Sendable {
 /// The elements of a list, either computed or from an object's data, which is read element by element.
 package enum CELList: Sendable {
     case values([CELValue])
-    /// With the schema of the list.
+    /// A JSON array with the schema of the list.
     case data([JSON], CELSchema)
 
     var count: Int {

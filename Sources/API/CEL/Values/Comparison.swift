@@ -1,5 +1,5 @@
-// Order and equality. Numbers of different types are compared by value. Values of other different types are unequal,
-// which is not an error. Comparing large values counts steps, so that no expression runs forever.
+// Ordering and equality of CEL values. Numbers of different types are compared by value. Values of other different
+// types are unequal, which is not an error. Comparing large values counts steps, so that no expression runs forever.
 import API
 
 /// The number of elementary steps that an evaluation may still take.
@@ -13,7 +13,7 @@ struct StepBudget {
 }
 
 enum Comparison {
-    /// Negative, 0 or positive.
+    /// Compares two values and returns a negative number, 0 or a positive one.
     static func order(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> Int {
         switch (left, right) {
         case (.int(let a), .int(let b)): return order(a, b)

@@ -1,6 +1,6 @@
-// Writes a bbolt file from front to back: keys come in order, full pages go out as they fill, and only one entry per
-// page is remembered. The first two pages contain the root and the length of the file, which are known only at the end:
-// so a first pass counts everything without making any bytes, and a second pass writes.
+// Writes a bbolt file sequentially, from keys in sorted order. Pages are emitted as they fill, and only one entry per
+// page stays in memory. The two meta pages come first but need the file's root and length, so a first pass only counts
+// and a second pass writes.
 
 /// The root page of a file, and its number of pages.
 package struct BoltPlan: Hashable, Sendable {
@@ -40,7 +40,7 @@ package final class BoltWriter {
     private var lastKey: [UInt8]?
     private var buckets: [(name: [UInt8], value: [UInt8])] = []
 
-    /// Only counts, and makes no bytes.
+    /// A writer that only counts and produces no bytes.
     package init() {
         plan = nil
         sink = { _ in }
@@ -166,7 +166,7 @@ extension BoltWriter {
         elementsBytes = BoltFormat.pageHeaderBytes
     }
 
-    /// Branch pages over the leaves until one page is left: the root.
+    /// Writes levels of branch pages above the leaves until one page is left, and returns that root.
     private func finishTree() throws -> UInt64 {
         if elementsCount > 0 { try flushLeaf() }
         if children.isEmpty { try writeEmptyLeaf() }

@@ -1,5 +1,5 @@
-// Memory for building pages and records. Millions of records go through it, so each write is checked as a whole and not
-// byte by byte.
+// Reusable buffers for building bbolt pages and records. Millions of records pass through them, so bounds are checked
+// per write, not per byte.
 
 /// Bytes to append to, in memory that is reused for the next page.
 final class PageBuffer {
@@ -12,7 +12,7 @@ final class PageBuffer {
 
     deinit { memory.deallocate() }
 
-    /// Valid until more is appended.
+    /// The content. The pointer is valid until more is appended.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
 
     /// Keeps the memory.
@@ -47,7 +47,7 @@ final class PageBuffer {
         put(UInt32(clamping: overflow))
     }
 
-    /// Appends a record of so many bytes; false: `write` wrote fewer or more.
+    /// Appends a record of the given size. Returns false if `write` wrote a different number of bytes.
     @inline(__always)
     func record(_ bytes: Int, _ write: (inout RecordWriter) -> Void) -> Bool {
         grow(by: bytes)

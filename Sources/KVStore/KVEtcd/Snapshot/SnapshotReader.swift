@@ -1,6 +1,5 @@
-// Reads a snapshot file, tern's or etcd's, into the data with which a new cluster begins: the keys as they were at one
-// revision, and the leases. The digest behind the file is checked unless the caller waives that. Any file gives a store
-// or an error.
+// Reads a snapshot file of Tern or etcd into the initial data of a new cluster: the keys at one revision, and the
+// leases. The trailing SHA-256 is verified unless the caller opts out. Malformed input causes an error, never a crash.
 import Crypto
 import Glibc
 import KVCore
@@ -24,12 +23,12 @@ package struct SnapshotContents: Sendable {
     package var times: [RevisionTime] = []
     /// SHA-256 of the file.
     package var digest: [UInt8] = []
-    /// Versions of keys and deletions.
+    /// The number of key versions and deletions in the file.
     package var versionCount = 0
     package var bytes = 0
 }
 
-/// Where to restore to.
+/// The point in history to restore.
 package enum SnapshotTarget: Sendable {
     case latest
     case revision(Revision)
@@ -41,7 +40,7 @@ extension SnapshotContents {
     private static let digestBytes = 32
     private static let alignment = 512
 
-    /// `isChecked`: the file must end with its digest.
+    /// Reads a snapshot file. With `isChecked`, it must end with its digest.
     package init(path: String, target wish: SnapshotTarget = .latest, isChecked: Bool = true) throws {
         bytes = try SnapshotContents.verify(path, isChecked: isChecked, &digest)
         let file = try BoltReader(path: path, bytes: bytes)
@@ -63,7 +62,7 @@ extension SnapshotContents {
         }
     }
 
-    /// How much of the file is the database.
+    /// Verifies the file's digest, and returns the size of the database without it.
     private static func verify(_ path: String, isChecked: Bool, _ digest: inout [UInt8]) throws -> Int {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw BoltError("\(path): \(String(cString: strerror(errno)))") }

@@ -1,4 +1,4 @@
-// Writes a store as a database file of etcd's, from which `etcdctl snapshot restore` and `tern snapshot restore` make a
+// Exports the store as an etcd snapshot file, from which `etcdctl snapshot restore` and `tern snapshot restore` make a
 // data directory. It contains the keys as of the oldest kept revision, and every change since. Revisions that are only
 // on disk are read up to three times, a few at a time: to find the earlier values of their keys, to compute the size of
 // the file, and to write them.
@@ -23,7 +23,7 @@ package struct SnapshotWriter {
     private var times: [RevisionTime] = []
     private let isWanted: () -> Bool
 
-    /// `isWanted` is asked now and then; when it returns false, an error is thrown.
+    /// `isWanted` is asked periodically; when it returns false, an error is thrown.
     package init(_ export: StoreExport, isWanted: @escaping () -> Bool = { true }) {
         self.isWanted = isWanted
         self.export = export
@@ -77,7 +77,7 @@ package struct SnapshotWriter {
         return try file.finish()
     }
 
-    /// The same with the digest at the end, as in a stored snapshot file.
+    /// Writes the snapshot followed by its digest, as in a stored snapshot file.
     package func writeWithDigest(to descriptor: Int32) throws {
         let bytes = try write(to: descriptor)
         var digest = SHA256()
@@ -267,7 +267,7 @@ struct SnapshotKey {
         if isTombstone { out.put(UInt8(ascii: "t")) }
     }
 
-    /// nil: the bytes are malformed.
+    /// Decodes a key; nil if it is malformed.
     init?(_ bytes: [UInt8]) {
         guard bytes.count == 17 || (bytes.count == 18 && bytes[17] == UInt8(ascii: "t")), bytes[8] == UInt8(ascii: "_"),
             let main = unsigned(bytes[0..<8]), let sub = unsigned(bytes[9..<17])
@@ -314,7 +314,7 @@ enum DescriptorBytes {
 
 func bigEndian(_ value: UInt64) -> [UInt8] { withUnsafeBytes(of: value.bigEndian) { Array($0) } }
 
-/// Eight bytes, the highest first; nil for another count.
+/// Decodes eight big-endian bytes; nil for any other length.
 func unsigned(_ bytes: some Collection<UInt8>) -> UInt64? {
     guard bytes.count == 8 else { return nil }
     return bytes.reduce(0) { $0 << 8 | UInt64($1) }

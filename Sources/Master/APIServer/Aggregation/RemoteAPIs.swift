@@ -1,6 +1,6 @@
-// Follows the APIServices whose requests go to other servers. Asks each server for its resources and gives them to the
-// catalogue for discovery. The leading master also writes the condition `Available`. A server that does not answer
-// delays only its own requests.
+// Tracks the APIServices that point to aggregated API servers. It fetches each server's resources and adds them to
+// discovery. The leading master also writes the condition `Available`. An unresponsive server delays only its own
+// requests.
 import API
 import KVCore
 import KVReplica
@@ -29,7 +29,7 @@ final class RemoteAPIs: Sendable {
     }
     private struct State {
         var known: [String: Known] = [:]
-        /// Writes the conditions while this master leads; nil: another master does.
+        /// Writes the conditions while this master leads; nil if another master does.
         var writer: (any ObjectClient)?
         var loop: Task<Void, Never>?
         var isEnded = false
@@ -57,7 +57,7 @@ final class RemoteAPIs: Sendable {
         self.logger = logger
     }
 
-    /// The aggregated API to which a path belongs; nil: this server answers.
+    /// The aggregated API to which a path belongs; nil if this server answers.
     func api(for path: String) -> RemoteAPI? {
         guard count.load(ordering: .relaxed) > 0, path.hasPrefix("/apis/") else { return nil }
         return state.withLock { $0.known.values.first { $0.api.serves(path) }?.api }
@@ -83,7 +83,7 @@ final class RemoteAPIs: Sendable {
         loop?.cancel()
     }
 
-    /// `client` writes the conditions from now on; nil: this master does not lead.
+    /// Makes `client` write the conditions from now on. It is nil when this master does not lead.
     func lead(_ client: (any ObjectClient)?) {
         state.withLock { state in
             state.writer = client
@@ -91,7 +91,7 @@ final class RemoteAPIs: Sendable {
         }
     }
 
-    /// A request did not reach the server: the next round checks it.
+    /// Marks a server for a new check, because a request did not reach it.
     func doubt(_ api: RemoteAPI) { state.withLock { $0.known[api.name]?.dueAt = .now } }
 
     private func read(_ view: KVView) {

@@ -1,5 +1,5 @@
-// Checks whether the server of an APIService is available, and which resources it has: first by the objects of its
-// Service, then by a request. The reasons and messages are upstream's.
+// Probes the server of an APIService: first checks its Service and endpoints, then requests its discovery document.
+// Reasons and messages match kube-apiserver's.
 import API
 import KVCore
 import NIOCore
@@ -55,8 +55,8 @@ struct RemoteCheck: Sendable {
             )
     }
 
-    /// Requests the server's resources of its version. `known`: what it had before; a document that has not changed
-    /// since is not requested again.
+    /// Fetches the resources of an aggregated server's version. `known` is the previous result; an unchanged document
+    /// is not fetched again.
     func ask(_ api: RemoteAPI, _ known: RemoteVersion, _ view: KVView) async throws(RemoteCheckError) -> Found {
         let list = try await get(api, api.path, view)
         guard let rows = list["resources"]?.array else {
@@ -71,7 +71,7 @@ struct RemoteCheck: Sendable {
         return Found(rows: rows, openAPI: openAPI, older: older)
     }
 
-    /// nil: the server has no such document.
+    /// Fetches a JSON document from an aggregated API server; nil if the request fails.
     private func document(_ api: RemoteAPI, _ path: String, _ view: KVView) async -> JSON? {
         do throws(RemoteCheckError) { return try await get(api, path, view) } catch { return nil }
     }

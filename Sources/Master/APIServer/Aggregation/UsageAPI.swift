@@ -1,6 +1,6 @@
-// `metrics.k8s.io/v1beta1`: the current CPU and memory usage of nodes and pods, for `kubectl top` and for autoscalers.
-// A master asks the kubelets at each request. An APIService for the same version, such as metrics-server's, takes
-// precedence.
+// Serves `metrics.k8s.io/v1beta1`, the current CPU and memory usage of nodes and pods, for `kubectl top` and
+// autoscalers. The master queries the kubelets on each request. An APIService for the same version, such as
+// metrics-server's, takes precedence.
 import API
 import Objects
 
@@ -25,10 +25,10 @@ enum UsageAPI {
     ]
 }
 
-/// The usage of one node and its pods, read from the kubelet's `/stats/summary`. Pure.
+/// The usage of one node and its pods, read from the kubelet's `/stats/summary`. No I/O.
 struct NodeUsage: Sendable {
     var node: JSON
-    /// By `namespace/name`.
+    /// The usage of the pods, by `namespace/name`.
     var pods: [String: JSON] = [:]
 
     init(_ summary: JSON, now: Double) {
@@ -42,7 +42,7 @@ struct NodeUsage: Sendable {
         }
     }
 
-    /// Without a current rate of CPU usage, takes the average since the start.
+    /// The CPU and memory usage in `stats`. Without a current CPU rate, it uses the average since the start.
     private static func usage(_ stats: JSON, _ now: Double) -> JSON {
         let total = Double(stats["cpu", "usageCoreNanoSeconds"]?.int ?? 0)
         let start = stats["startTime"]?.string.flatMap { Timestamp.parse($0) } ?? now

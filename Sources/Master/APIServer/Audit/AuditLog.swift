@@ -1,5 +1,5 @@
-// The audit log: decides by the policy which requests leave events, and gives the events to the backends. In the
-// blocking modes a request waits until its events are stored, so that none is lost and none fills the memory.
+// The audit log: applies the audit policy to each request and passes the events to the backends. In the blocking modes
+// a request waits until its events are stored, so that events are neither lost nor pile up in memory.
 import API
 import Logging
 import NIOCore
@@ -10,15 +10,15 @@ import Synchronization
 
 /// The facts about a request that its events need.
 struct AuditSubject: Sendable {
-    /// With the user after impersonation.
+    /// The request's attributes, with the user after impersonation.
     var attributes: RequestAttributes
-    /// The user who authenticated; nil: the credentials were wrong.
+    /// The user who authenticated; nil if the credentials were wrong.
     var caller: UserInfo?
     var annotations: [String: String]
 }
 
 final class AuditLog: Sendable {
-    /// Requests that wait for a slow backend before they are carried out.
+    /// The limit on the requests that wait for a slow backend before they are carried out.
     static let waitersMax = 10_000
 
     let policy: AuditPolicy
@@ -42,8 +42,8 @@ final class AuditLog: Sendable {
         levels = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
     }
 
-    /// Begins the audit trail of a request. `done` gets it as soon as the request may go on: nil if the policy does not
-    /// record it, or the refusal of a request that cannot be recorded. It is called on any thread.
+    /// Opens the audit trail of a request. `done` is called, on any thread, as soon as the request may proceed. It gets
+    /// the trail, nil if the policy does not record the request, or an error if the request cannot be recorded.
     func open(
         _ request: HTTPRequest, _ subject: AuditSubject, auditID: String, receivedAt: Double,
         _ done: @escaping @Sendable (AuditTrail?, StatusError?) -> Void
@@ -83,8 +83,8 @@ final class AuditLog: Sendable {
         }
     }
 
-    /// Gives an event to all backends. `then` is called when those that block have it: at once if there are none. Its
-    /// argument is false if a strict one has not stored the event.
+    /// Passes an event to all backends. `then` is called once the blocking backends have it, or at once if there are
+    /// none. Its argument is false if a strict backend has not stored the event.
     func add(_ event: AuditEvent, then: @escaping @Sendable (Bool) -> Void) {
         events.add()
         let record = AuditRecord(event)
@@ -93,7 +93,8 @@ final class AuditLog: Sendable {
         }
     }
 
-    /// For an event that the policy omits: calls `then` as soon as the backends that block have room for the next one.
+    /// Calls `then` as soon as the blocking backends have room for another event. Used when the policy omits the
+    /// current one.
     func waitForRoom(then: @escaping @Sendable (Bool) -> Void) {
         gather(then) { courier, done in if let done { courier.waitForRoom(done) } }
     }

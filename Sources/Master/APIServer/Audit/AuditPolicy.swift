@@ -1,6 +1,5 @@
-// Decides which requests are recorded, and in how much detail, by the file that kube-apiserver reads as
-// `--audit-policy-file` (`audit.k8s.io/v1`, kind Policy). Pure. The first rule that matches decides; requests that
-// match none are not recorded.
+// The audit policy (`--audit-policy-file`, `audit.k8s.io/v1`): decides which requests are recorded, and at which level.
+// The first matching rule decides; requests that match no rule are not recorded. No I/O.
 import API
 import Kinds
 import Objects
@@ -18,7 +17,7 @@ package enum AuditLevel: Int, Sendable, Comparable, CaseIterable {
 /// The moments at which an event is written.
 package enum AuditStage: String, Sendable, CaseIterable {
     case received = "RequestReceived"
-    /// For watches, logs and other answers that continue.
+    /// The response has started. Only watches, logs and other streams have this stage.
     case started = "ResponseStarted"
     case complete = "ResponseComplete"
     /// Accepted in policies, and never recorded.
@@ -58,7 +57,7 @@ package struct AuditPolicy: Sendable {
             throw Problem(description: "must be a Policy of audit.k8s.io/v1")
         }
         var issues = Issues()
-        // Unknown fields are ignored, as in upstream.
+        // Unknown fields are ignored, as in Kubernetes.
         FileShape.auditPolicy.check(file, at: .root, refusesUnknown: false, &issues)
         let usual = Self.stages(file, at: "", &issues)
         let omits = file["omitManagedFields"] == true
@@ -74,7 +73,7 @@ package struct AuditPolicy: Sendable {
         if rules.isEmpty { throw Problem(description: "rules: a policy needs at least one") }
     }
 
-    /// `isKnown`: whether the request has a user; one with wrong credentials has none.
+    /// The decision of the first matching rule. `isKnown` says whether the request was authenticated.
     package func decision(for request: RequestAttributes, isKnown: Bool) -> AuditDecision {
         rules.first { Self.matches($0, request, isKnown: isKnown) }?.decision ?? rest
     }

@@ -1,19 +1,20 @@
-// The events that wait for one backend, as a value: which batch leaves, and when. The backend's `AuditCourier` asks it
-// after each change. Time is an argument, in seconds of any clock that never goes back.
+// The queue of audit events for one backend. It decides which batch is sent and when; `AuditCourier` asks it after each
+// change. No I/O: the time is an argument, in seconds of a monotonic clock.
 import Kinds
 import NIOCore
 
 package struct AuditQueue<Entry: Sendable>: Sendable {
     package enum Step: Sendable {
         case deliver([Entry])
-        /// To be asked again after so many seconds.
+        /// Ask again after this many seconds.
         case wait(seconds: Double)
         case rest
     }
 
-    /// Bytes of waiting events. Beyond it, new events are dropped in the mode `batch`, and new requests wait otherwise.
+    /// The size limit of the queue. Beyond it, new events are dropped in the mode `batch`, and new requests wait
+    /// otherwise.
     private static var bytesMax: Int { 64 << 20 }
-    /// The most events of one delivery in the blocking modes.
+    /// The maximum number of events in one delivery in the blocking modes.
     private static var blockingBatchMax: Int { 1000 }
 
     private let delivery: AuditDelivery
@@ -21,16 +22,16 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     private var entries = CircularBuffer<(entry: Entry, bytes: Int)>()
     private var bytes = 0
     private var deliveries = 0
-    /// Since when the first of the waiting entries waits.
+    /// When the oldest waiting entry was queued.
     private var waitsSince = 0.0
-    /// When the queue is asked again anyway.
+    /// The time of the next scheduled check of the queue.
     private var askedAt: Double?
     private var tokens: Double
     private var tokensAt = 0.0
-    /// Batches leave at once, whatever their size.
+    /// Whether the log is shutting down, so that batches are sent at once, whatever their size.
     private var isEnding = false
 
-    /// `deliveriesMax`: batches that may be under way at a time.
+    /// `deliveriesMax` is the number of batches that may be in flight at once.
     package init(_ delivery: AuditDelivery, deliveriesMax: Int) {
         self.delivery = delivery
         self.deliveriesMax = deliveriesMax
@@ -40,7 +41,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     package var isIdle: Bool { entries.isEmpty && deliveries == 0 }
     package var isFull: Bool { entries.count >= delivery.bufferEventsMax || bytes >= Self.bytesMax }
 
-    /// False: there is no room, and the event is lost.
+    /// Queues an event. Returns false if there is no room and the event is lost.
     package mutating func add(_ entry: Entry, bytes size: Int, now: Double) -> Bool {
         if delivery.mode == .batch && isFull { return false }
         if entries.isEmpty { waitsSince = now }
@@ -65,7 +66,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
 
     package mutating func end() { isEnding = true }
 
-    /// Until when the next batch has to wait; nil: it may leave.
+    /// The time until which the next batch must wait; nil if it may be sent now.
     private mutating func pause(_ now: Double) -> Double? {
         guard delivery.mode == .batch, !isEnding else { return nil }
         let full = waitsSince + delivery.batchWaitSeconds
@@ -73,7 +74,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         guard let throttle = delivery.throttle else { return nil }
         tokens = min(Double(throttle.burst), tokens + (now - tokensAt) * throttle.batchesPerSecond)
         tokensAt = now
-        // A little less than one, since times are rounded.
+        // Slightly less than one, to allow for rounding.
         guard tokens >= 0.999 else { return now + (1 - tokens) / throttle.batchesPerSecond }
         tokens -= 1
         return nil

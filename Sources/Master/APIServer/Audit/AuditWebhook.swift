@@ -1,13 +1,13 @@
-// Sends audit events to a server, many in one request, as an EventList of `audit.k8s.io/v1`. An attempt that fails for
-// any reason is repeated; after `attemptsMax` the events are given up. It must never hold more than the batches that
-// its courier gives it.
+// The audit webhook backend: posts batches of events as an `audit.k8s.io/v1` EventList. Any failed attempt is retried,
+// and after `attemptsMax` attempts the events are dropped. It has no buffer of its own; `AuditCourier` limits the
+// batches in flight.
 import API
 import NIOCore
 import NetHTTP
 
 struct AuditWebhook: Sendable {
     static let attemptsMax = 5
-    /// Batches that are sent at a time.
+    /// The maximum number of batches that are sent concurrently.
     static let requestsMax = 16
     private static let answerTime = TimeAmount.seconds(30)
     /// The answer's content is not used.
@@ -25,7 +25,7 @@ struct AuditWebhook: Sendable {
         http = HTTPClient(configuration: client, group: group)
     }
 
-    /// Sends the texts of events; returns why they were given up, or nil.
+    /// Sends serialized events, with retries. Returns the last error if it gives up, and nil on success.
     func post(_ events: [[UInt8]]) async -> String? {
         let body = Self.list(events)
         var pause = settings.backoffSeconds

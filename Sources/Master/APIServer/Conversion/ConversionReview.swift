@@ -1,5 +1,6 @@
-// One question to a conversion webhook, and the checks of its answer, with upstream's messages. A webhook may change
-// labels, annotations and everything outside the metadata; the server keeps the rest of the metadata as it was. Pure.
+// Builds a ConversionReview request for a conversion webhook and validates the response, with kube-apiserver's error
+// messages. A webhook may change labels, annotations and everything outside the metadata; the rest of the metadata is
+// restored. No I/O.
 import API
 import Kinds
 
@@ -26,10 +27,10 @@ struct ConversionReview {
         isList = originals.count > 1
     }
 
-    /// These errors have no reason, as in upstream.
+    /// A conversion error. As in Kubernetes, it has no reason.
     static func refusal(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
 
-    /// `conversion webhook for G/V, Kind=K ...`
+    /// An error that begins `conversion webhook for G/V, Kind=K`.
     func failure(_ what: String) -> StatusError {
         let first = originals.first ?? [:]
         return Self.refusal("conversion webhook for \(first.apiVersion), Kind=\(first.kind) \(what)")

@@ -1,6 +1,6 @@
-// The served kinds in three forms: aggregated discovery (one document for each root), legacy group and resource lists,
-// and `/`. Made once for each catalogue; every answer is a finished buffer. Discovery and routing read the same table,
-// so that they always agree.
+// API discovery in its three forms: aggregated discovery (`/api`, `/apis`), the legacy group and resource lists, and
+// the path list at `/`. The responses are encoded once per catalogue of served kinds. Routing reads the same table, so
+// the two always agree.
 import API
 import Crypto
 import NIOCore
@@ -9,7 +9,7 @@ import Objects
 package struct Discovery: Sendable {
     struct Group: Sendable {
         var name: String
-        /// In the order of preference.
+        /// The group's versions in order of preference.
         var versions: [String]
     }
 
@@ -127,7 +127,7 @@ extension Discovery {
         return ["name": .string(group.name), "versions": .array(versions), "preferredVersion": versions.first ?? nil]
     }
 
-    /// Nil when the group has no such version.
+    /// The APIResourceList of a group version; nil if the group has no such version.
     func resourceList(_ group: String, _ version: String) -> JSON? {
         let found = resources(group, version)
         if found.isEmpty { return nil }

@@ -1,6 +1,6 @@
-// OpenAPI v3 documents, one for each group and version, made from the schema table at the first request. kubectl reads
-// from them the fields of kinds (explain), the merging of lists (apply), and support for field validation and dry run.
-// Built-in kinds have no descriptions, since the table has none.
+// The OpenAPI v3 documents, one per group and version, built from the schema table on first use. kubectl reads them for
+// `explain`, for list merge strategies, and to detect field validation and dry run. Built-in kinds have no field
+// descriptions.
 import API
 import NIOCore
 import Objects
@@ -62,12 +62,12 @@ final class OpenAPI: Sendable {
         group.isEmpty ? "api/\(version)" : "apis/\(group)/\(version)"
     }
 
-    /// Identifies the state of one document; nil: the name is unknown.
+    /// Identifies the state of one document; nil if the name is unknown.
     func hash(_ name: String) -> String? { names[name]?.hash }
 
     func url(_ name: String) -> String { "/openapi/v3/\(name)?hash=\(hash(name) ?? "")" }
 
-    /// The document of `apis/apps/v1`, ...; nil: the name is unknown.
+    /// The document of `apis/apps/v1`, ...; nil if the name is unknown.
     func document(_ name: String) -> ByteBuffer? {
         guard let found = names[name] else { return nil }
         return kept(name, make: { Wire.buffer(make(found.group, found.version)) })

@@ -1,5 +1,5 @@
 // The OpenAPI v2 document: one for all groups, made from the v3 trees. Clients without v3 validate and merge by it;
-// newer ones request it only for a kind that no v3 document has. Pure.
+// newer ones request it only for a kind that no v3 document has. No I/O.
 import API
 
 enum OpenAPIv2 {
@@ -44,7 +44,7 @@ enum OpenAPIv2 {
         return (JSONObject(uniqueMembers: paths), JSONObject(uniqueMembers: custom.members + more))
     }
 
-    /// `custom`: the definitions that already have the form of v2.
+    /// Converts schemas to v2 definitions. Those named in `custom` already have that form.
     private static func definitions(_ schemas: JSON, _ custom: Set<String>) -> JSON {
         let members = (schemas.object ?? [:]).map { member in
             if custom.contains(member.key) { return member }
@@ -107,7 +107,7 @@ enum OpenAPIv2 {
         return made
     }
 
-    /// In v2 a parameter has its type beside the name instead of in a schema.
+    /// Converts parameters to v2, where the type is beside the name instead of in a schema.
     private static func parameters(_ tree: JSON) -> JSON {
         .array(
             tree.elements.map { parameter in

@@ -1,5 +1,5 @@
 // The part of an aggregated server's OpenAPI v2 document that describes one version of a group: its paths and the
-// definitions that they use. This server adds it to its own document. Pure.
+// definitions that they use. This server adds it to its own document. No I/O.
 import API
 import NIOCore
 import Objects
@@ -10,7 +10,8 @@ struct RemoteDocument: Sendable, Hashable {
     /// Identifies the content.
     let hash: String
 
-    /// `path`: that of the version. The parameters that a document shares between paths are written into each.
+    /// Extracts the part of a document below `path`, the path of an API version. Shared parameters are copied into each
+    /// path that uses them.
     init(_ document: JSON, below path: String) {
         let parameters = document["parameters"] ?? [:]
         let all = (document["paths"]?.object ?? [:]).filter { $0.key == path || $0.key.hasPrefix(path + "/") }

@@ -1,6 +1,6 @@
-// Priority and fairness: the stored FlowSchemas and PriorityLevelConfigurations decide which request gets a seat next.
-// A master has one object of this class for all requests. When the stored objects change, the plan is replaced as a
-// whole; levels that remain keep their requests.
+// API Priority and Fairness: FlowSchemas and PriorityLevelConfigurations decide which request gets the next seat
+// (concurrency slot). Each master has one `FlowControl`. When the objects change, it replaces its `FlowPlan` as a
+// whole; levels that still exist keep their requests.
 import API
 import Kinds
 import NIOCore
@@ -52,7 +52,7 @@ final class FlowControl: Sendable {
     private let isReading = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
-    /// `seats`: the sum over all levels. The default objects apply until the store is read.
+    /// `seats` is the total for all priority levels. The default objects apply until the store is read.
     init(seats: Int) {
         self.seats = seats
         replace(levels: [], schemas: [])
@@ -151,7 +151,7 @@ extension FlowControl {
         }.start()
     }
 
-    /// Changes that arrive together are read at once.
+    /// Schedules a read of the configuration, so that changes that arrive together are read once.
     private func readSoon(_ objects: ResourceStore, on eventLoop: any EventLoop) {
         guard !isReading.exchange(true, ordering: .relaxed) else { return }
         eventLoop.scheduleTask(in: Self.rereadAfter) { [self] in

@@ -1,11 +1,12 @@
-// One priority level: its queues under a lock, and the callbacks of waiting requests. A request that finds a free seat
-// needs one lock and no timer. Callbacks run on the event loops of their requests, never under the lock.
+// One priority level of API Priority and Fairness: its queues, protected by a lock, and the callbacks of waiting
+// requests. A request that finds a free seat takes the lock once and needs no timer. Callbacks run on their request's
+// event loop, never under the lock.
 import API
 import NIOCore
 import Objects
 import Synchronization
 
-/// The seats of one request. They are returned once, however often that is called.
+/// The seats of one request. Releasing them more than once has no effect.
 final class FlowSeat: Sendable {
     private let route: FlowRoute
     private let holding: SeatQueues.Holding
@@ -66,7 +67,7 @@ final class FlowLevel: Sendable {
                 settings: settings))
     }
 
-    /// A seat for a request that need not wait; nil: it has to wait.
+    /// Takes a free seat; nil if the request has to wait.
     func takeFree(_ route: FlowRoute, width: Int) -> FlowSeat? {
         let now = MonotonicTime.seconds()
         let isSeated = state.withLock { state -> Bool in
@@ -169,7 +170,7 @@ extension FlowLevel {
     /// The stored object is deleted: running requests finish in this level, new ones go to others.
     func retire() { state.withLock { $0.isRetired = true } }
 
-    /// Ends a measuring period.
+    /// Ends a measuring period, and returns the level's demand for seat lending.
     func lending() -> SeatLending.Level {
         let now = MonotonicTime.seconds()
         return state.withLock { state in
@@ -190,7 +191,7 @@ extension FlowLevel {
         }
     }
 
-    /// The most seats for one request, so that a list leaves room for others.
+    /// The maximum number of seats for one request, so that a list leaves room for others.
     var widthMax: Int {
         state.withLock { state in
             let nominal = state.limits.nominal
@@ -206,7 +207,7 @@ extension FlowLevel {
         var settings: LevelSettings
         var limits: SeatLimits
         var demand: SeatDemand
-        /// nil: no limit.
+        /// The number of seats; nil for no limit.
         var seats: Int?
         var seatsInUse: Int
         var requestsWaiting: Int

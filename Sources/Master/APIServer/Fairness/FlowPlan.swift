@@ -1,5 +1,5 @@
-// The FlowSchemas at one moment, with their levels. A value that is replaced as a whole. It remembers which schemas can
-// match a user: most requests come from few users, and checking every schema would cost more than a small request.
+// An immutable snapshot of the FlowSchemas and their priority levels. It caches which schemas can match each user: most
+// requests come from a few users, and checking every schema would cost more than a small request.
 import API
 import Objects
 import Synchronization
@@ -12,9 +12,9 @@ final class FlowPlan: Sendable {
 
     private static let knownMax = 4096
 
-    /// Sorted by precedence; the last one matches every request.
+    /// The routes, sorted by precedence. The last one matches every request.
     let routes: [FlowRoute]
-    /// Sorted by name, including deleted levels that still finish requests.
+    /// The priority levels, sorted by name, including deleted ones that still finish requests.
     let levels: [FlowLevel]
     private let known = Mutex<[String: Known]>([:])
 

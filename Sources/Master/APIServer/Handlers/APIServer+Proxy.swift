@@ -1,5 +1,5 @@
-// `nodes/proxy`, `pods/proxy`, `services/proxy`: passes the request, with any method and content, to the server of the
-// object. Finds that server by upstream's rules, with upstream's refusals.
+// The subresources `nodes/proxy`, `pods/proxy` and `services/proxy`: forwards a request of any method to the object's
+// server. Target selection and errors follow kube-apiserver.
 import API
 import KVCore
 import NIOCore
@@ -115,7 +115,7 @@ extension APIServer {
         return BackendRequest(endpoint: endpoint, target: "", headers: [])
     }
 
-    /// Loopback, link-local and multicast addresses belong to no pod or node.
+    /// Whether an address may be proxied to. Loopback, link-local and multicast addresses belong to no pod or node.
     static func isProxied(_ text: String) -> Bool {
         guard let address = IPAddress(text) else { return false }
         return !address.isLoopback && !address.isUnspecified && !address.isLinkLocal && !address.isMulticast

@@ -1,5 +1,5 @@
-// Requests for groups of aggregated API servers. This server authenticates and authorizes them, then passes them on in
-// the user's name.
+// Proxies requests for the groups of aggregated API servers. This server authenticates and authorizes a request, then
+// forwards it on the user's behalf.
 import API
 import Admission
 import KVCore
@@ -9,7 +9,7 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Passes the request on; false: it belongs to this server.
+    /// Forwards a request to an aggregated API server. Returns false if it belongs to this server.
     func respondRemote(_ exchange: Exchange) -> Bool {
         guard let api = remote.api(for: exchange.path.path) else { return false }
         forward(exchange, to: api)

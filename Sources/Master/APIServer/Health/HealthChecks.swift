@@ -1,12 +1,13 @@
-// `/healthz`, `/livez`, `/readyz` with `verbose`, `exclude` and a path for each check, with upstream's texts. Liveness
-// never depends on the other masters, since a restart does not help a master without a majority. A header tells
-// balancers whether this master hears a leader.
+// The health endpoints `/healthz`, `/livez` and `/readyz`, with `verbose`, `exclude` and a path per check, as in
+// kube-apiserver. Liveness never depends on other masters, because a restart cannot restore a majority. A response
+// header tells load balancers whether this master has a leader.
 import API
 import NIOCore
 import NetHTTP
 import Objects
 
-/// nil: this master has no such check; else what is wrong, or nothing.
+/// Returns the health check of the KMS plugins, or nil if this master has none. `problem` is nil while they are
+/// healthy.
 package typealias PluginHealth = @Sendable () -> (name: String, problem: String?)?
 
 struct HealthChecks: Sendable {
@@ -14,8 +15,9 @@ struct HealthChecks: Sendable {
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     let results = HealthResults()
-    /// Balancers of earlier versions know no `LeaderHeader`, and close connections to a master that answers with
-    /// `retry-after`. So that comes only after this master has asked its clients to leave.
+    /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
+    /// balancers ignore `LeaderHeader` and close their connections when they see `retry-after`. The delay gives
+    /// `ClientDismissal` time to ask the clients to reconnect first.
     private static let leaveAfter = Duration.seconds(3)
 
     static let live = ["ping", "log", "etcd"]
@@ -24,16 +26,19 @@ struct HealthChecks: Sendable {
     private static let noSpace =
         "writes that need room are refused: the store is at its limit, or too many masters' disks are nearly full"
 
-    /// Answers `/livez`, `/livez/etcd`, ...; false: the path is not a health path.
+    /// Answers `/livez`, `/livez/etcd` and the like. Returns false if the path is not a health endpoint.
     func respond(_ exchange: Exchange, isDraining: Bool) -> Bool {
         let segments = exchange.path.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(
             String.init)
         guard let root = segments.first, ["healthz", "livez", "readyz"].contains(root) else { return false }
         var names = root == "readyz" ? Self.ready : Self.live
-        // Unlike upstream's, a master stays ready without its plugin, as it answers all but what needs a new data key.
+        // Unlike kube-apiserver, a master stays ready without its KMS plugin: it can serve everything that needs no new
+        // data key.
         let plugins = root == "healthz" ? plugins() : nil
         if let plugins { names.insert(plugins.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
+        // The failed checks with their reasons. Up to here only the KMS check can have failed.
         let sick = plugins.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
+        // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let only = segments.dropFirst().joined(separator: "/")
         if segments.count > 1 && !names.contains(only) {
             exchange.text(404, "404 page not found\n")

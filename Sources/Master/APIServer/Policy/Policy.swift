@@ -1,5 +1,5 @@
-// The whole policy of a master, built from one configuration: authentication, authorization, admission and the kinds.
-// The server and the executable construct only this type. It reads no files and keeps no state but caches.
+// Assembles a master's authentication, authorization, admission and kinds from one configuration. The server and the
+// executable construct only this type. It reads no files, and its only state is caches.
 import API
 import Access
 import Admission
@@ -13,26 +13,26 @@ package struct PolicyConfiguration: Sendable {
     /// Further keys whose tokens are accepted.
     package var verificationKeys: [ServiceAccountPublicKey]
     package var issuer: String
-    /// Issuers whose tokens are accepted besides.
+    /// Additional issuers whose tokens are accepted.
     package var furtherIssuers: [String] = []
-    /// Where relying parties find the keys; nil: below the issuer.
+    /// The URL at which relying parties find the keys; nil for the default below the issuer.
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year.
     package var extendsTokens = true
-    /// The audiences of the API; empty: the issuers.
+    /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String]
     package var network: ServiceNetwork
     /// Bearer tokens that stand for users (the development cluster's, tests').
     package var staticTokens: [String: UserInfo]
     var isAnonymousAllowed: Bool
-    /// The paths that anonymous clients may ask for, when they are allowed at all; empty: every one.
+    /// The paths that anonymous clients may request, if they are allowed at all; empty for every path.
     var anonymousPaths: Set<String> = []
-    /// Tokens of outside issuers.
+    /// Tokens of external issuers.
     package var outsideTokens: OpenIDTokens?
     package var frontProxy = FrontProxySettings()
-    /// nil: Node and RBAC authorize.
+    /// The configured authorizers; nil means Node and RBAC.
     package var authorizers: AuthorizerChain?
-    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; upstream's default.
+    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise; Kubernetes' default.
     package var notReadyTolerationSeconds: Int64 = 300
     package var unreachableTolerationSeconds: Int64 = 300
     package var podSecurity = PodSecurityConfiguration()

@@ -1,18 +1,18 @@
-// The selectors of an access review, which narrow the question to some objects: "may this kubelet list the pods of its
-// own node?". A requirement that cannot be read is left out, as in Kubernetes: the question is only broader without it.
-// Pure.
+// Parses the field and label selectors of an access review, which narrow it to some objects: "may this kubelet list the
+// pods of its own node?" As in Kubernetes, an unparsable requirement is dropped, which only makes the question broader.
+// No I/O.
 import API
 import Kinds
 import Objects
 
 struct ReviewSelectors {
-    /// As in the query of a request; "": no selector.
+    /// The field selector in the syntax of a query; empty if there is none.
     private(set) var field = ""
     private(set) var label = ""
     /// The answer's sentence about parts that were left out.
     private(set) var notes: [String] = []
 
-    /// From `spec.resourceAttributes`.
+    /// Reads the selectors from `spec.resourceAttributes`.
     init(_ attributes: JSON) {
         let (fields, areFieldsWhole) = Self.read(attributes["fieldSelector"]) { (text) throws(StatusError) in
             try FieldSelector(text, for: nil).requirements

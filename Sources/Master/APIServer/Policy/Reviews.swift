@@ -1,5 +1,5 @@
-// Reviews: questions that are posted as objects and answered at once, never stored. They tell users about themselves,
-// their own and others' permissions, and the owner of a token.
+// The review resources (TokenReview, SubjectAccessReview, SelfSubjectReview and so on). A client posts one and gets the
+// result at once; nothing is stored.
 import API
 import Access
 import Admission
@@ -45,7 +45,7 @@ package struct Reviews: Sendable {
         await access.authenticator.prepare(token: token, now: now)
     }
 
-    /// A kubelet takes tokens for the pods on its node only.
+    /// A kubelet may request tokens only for the pods on its node.
     private func checkNode(
         _ attributes: RequestAttributes, _ object: JSON, _ reader: any ObjectReader, _ now: Double
     ) throws(StatusError) {
@@ -85,7 +85,7 @@ package struct Reviews: Sendable {
 extension Reviews {
     private static let group = "authorization.k8s.io"
 
-    /// `user` nil: the review names the user.
+    /// Answers an access review for `user` or, if that is nil, for the user in its spec.
     private func access(
         _ object: JSON, user: UserInfo?, namespace: String?, _ reader: any ObjectReader
     )
@@ -171,7 +171,7 @@ extension Reviews {
         )
     }
 
-    /// Empty texts are not printed.
+    /// The value without empty strings and nulls.
     private static func withoutEmpty(_ value: JSON) -> JSON {
         guard case .object(let object) = value else { return value }
         let members = object.members.filter { $0.value != "" && !$0.value.isNull }

@@ -1,6 +1,5 @@
-// Passes requests to servers behind the API server: kubelets, pods, Services, aggregated APIs. Bodies flow in both
-// directions at the speed of the slower side, and upgraded connections are joined. It must never keep a whole body in
-// memory.
+// The reverse proxy to servers behind the API server: kubelets, pods, Services and aggregated APIs. Bodies are streamed
+// in both directions with backpressure, and upgraded connections are spliced. It must never buffer a whole body.
 import API
 import Logging
 import NIOCore
@@ -11,25 +10,26 @@ import NetPKI
 /// A request on its way to another server.
 struct BackendRequest: Sendable {
     var endpoint: HTTPEndpoint
-    /// nil: the settings for pods.
+    /// The TLS settings for the backend; nil selects those for pods.
     var tls: ClientTLS?
     /// Path and query, percent-encoded.
     var target: String
     var headers: [(String, String)]
-    /// Rewrites the links in the answer; nil: they stay as they are.
+    /// Rewrites the links in the answer. If nil, they stay as they are.
     var links: ProxyLinks?
 }
 
 struct BackendDialer: Sendable {
     /// The time until the answer begins. Clients choose their own limit; this one ends forgotten requests.
     static let answerTime = TimeAmount.hours(24)
-    /// Connections to one server. Many clients may hold long answers of one pod.
+    /// The limit on the connections to one server. Many clients may hold long responses of one pod.
     static let connectionsMax = 4096
     /// The size limit of the answer to a refused upgrade.
     static let refusalBytesMax = 1 << 20
 
     let http: HTTPClient
-    /// Does not verify certificates, as upstream does not: masters do not know the names in certificates of pods.
+    /// The TLS settings for pods. As in kube-apiserver, their certificates are not verified: the master cannot know
+    /// which names they have.
     private let podTLS: Result<ClientTLS, PKIError>
 
     init(group: any EventLoopGroup, logger: Logger) {
@@ -148,7 +148,7 @@ struct PageRewriter {
     private var inflater: Inflater?
     private var waiting: ByteBuffer?
 
-    /// nil: the answer is not HTML, or its encoding is unknown.
+    /// A rewriter for a response; nil if that is not HTML or has an unknown encoding.
     init?(_ answer: HTTPClientStream, _ links: ProxyLinks) {
         let type = answer.header("content-type")?.prefix { $0 != ";" } ?? ""
         guard type.drop(while: { $0 == " " }).prefix(while: { $0 != " " }).lowercased() == "text/html" else {
@@ -168,7 +168,7 @@ struct PageRewriter {
         if let inflater { inflater.add(bytes) } else { waiting = bytes }
     }
 
-    /// The next part; nil: more input is needed.
+    /// The next part; nil if more input is needed.
     mutating func next() throws(InflateError) -> ByteBuffer? {
         guard let plain = try inflater?.next() ?? waiting else { return nil }
         waiting = nil

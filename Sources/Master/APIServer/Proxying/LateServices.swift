@@ -1,5 +1,5 @@
-// Finds Services for parts of the API server that are created before the object store: the store calls webhooks, and
-// webhooks are found through Services in that store.
+// A late-bound Service resolver that breaks an initialization cycle: the object store calls webhooks, and webhooks are
+// located through Services in that store.
 import API
 import Admission
 import KVCore
@@ -9,7 +9,7 @@ import Synchronization
 final class LateServices: ServiceResolver {
     private let found = Mutex<(any ServiceResolver)?>(nil)
 
-    /// Nil: no Service can be reached.
+    /// Sets the resolver. While it is nil, no Service can be reached.
     func use(_ services: (any ServiceResolver)?) { found.withLock { $0 = services } }
 
     func endpoint(

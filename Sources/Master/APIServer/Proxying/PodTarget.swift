@@ -1,5 +1,5 @@
-// Finds the container and the kubelet for a log, exec or attach, with upstream's refusals. Pure: objects in, target
-// out.
+// Chooses the container and the kubelet for a log, exec or attach request, with kube-apiserver's error messages. No
+// I/O.
 import API
 import NetHTTP
 
@@ -33,7 +33,7 @@ struct PodTarget: Sendable, Hashable {
 }
 
 extension KubeletAccess {
-    /// Why `endpoint` finds none.
+    /// The error for a node for which `endpoint` finds no address.
     static func refusal(of node: JSON?) -> StatusError {
         let known = (node?["status", "addresses"]?.elements ?? []).compactMap { $0["address"]?.string }
         let why =
@@ -43,8 +43,8 @@ extension KubeletAccess {
         return Status.failure("", why, code: 500)
     }
 
-    /// The kubelet of a node: its InternalIP (else any address) and the port that it reports. Nil also where the node
-    /// names a server of the masters: requests to kubelets have rights that their sender may not have there.
+    /// The endpoint of a node's kubelet: its InternalIP (or else any address) and its reported port. nil if that points
+    /// to a master's own server, because the request would arrive there with the master's privileges.
     func endpoint(of node: JSON) -> HTTPEndpoint? {
         let addresses = node["status", "addresses"]?.elements ?? []
         let best = ["InternalIP", "ExternalIP", "Hostname"].lazy.compactMap { type in

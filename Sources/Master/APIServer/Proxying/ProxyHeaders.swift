@@ -1,5 +1,5 @@
 // Filters the headers of a proxied request and of its answer. Credentials for this API must never reach the server
-// behind the proxy, and headers about one connection must not pass to the next (RFC 9110 §7.6.1). Pure.
+// behind the proxy, and headers about one connection must not pass to the next (RFC 9110 §7.6.1). No I/O.
 import API
 import NIOHTTP1
 import NetHTTP
@@ -9,7 +9,8 @@ enum ProxyHeaders {
         "connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer",
         "transfer-encoding", "upgrade"
     ]
-    /// Credentials, and an expectation that the API server has already answered.
+    /// The headers that are meant for the API server and are not forwarded: credentials, and an expectation that it has
+    /// already answered.
     private static let ofThisServer: Set<String> = ["authorization", "expect", "sec-websocket-protocol"]
     /// A proxied server must not set CORS rules for the address of the API.
     private static let ofOrigin: Set<String> = [

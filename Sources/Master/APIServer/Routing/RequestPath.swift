@@ -1,11 +1,10 @@
-// Parses a method and a path into group, version, namespace, resource, name, subresource and RBAC's verb. Pure. It only
-// reads the shape of the path; whether the resource exists is asked of the schema table later. Authorization and the
-// handlers use this one reading of a path, so that a request is never authorized as one thing and carried out as
-// another.
+// Parses an HTTP method and path into group, version, namespace, resource, name, subresource and RBAC verb. It does not
+// check that the resource exists. Authorization and the handlers share this one result, so that a request is never
+// authorized as one thing and executed as another. No I/O.
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
-    /// False for `/api`, `/apis/apps/v1`, `/version`, ...: RBAC then matches the path.
+    /// Whether the path names a resource. For others, such as `/api` or `/version`, RBAC matches the path itself.
     package var isResource: Bool
     package var verb: String
     package var path: String
@@ -17,10 +16,10 @@ package struct RequestPath: Sendable, Hashable {
     package var subresource: String = ""
     /// The path after the subresource, for `proxy` paths: `/a/b`; "" when nothing follows.
     package var rest: String = ""
-    /// Whether the resource stands below `namespaces/NAME/`: only namespaced resources are found there.
+    /// Whether the resource is below `namespaces/NAME/`: only namespaced resources are found there.
     package var isBelowNamespace = false
 
-    /// The path is decoded first and then divided at its slashes, as upstream does: `%2F` divides too, and no segment
+    /// The path is decoded first and then divided at its slashes, as Kubernetes does: `%2F` divides too, and no segment
     /// ever holds a slash. Nil when the text cannot be decoded or when a segment is `.` or `..`.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
         guard let decoded = percentDecoded(target.prefix { $0 != "?" && $0 != "#" }) else { return nil }
@@ -36,7 +35,7 @@ package struct RequestPath: Sendable, Hashable {
         return request
     }
 
-    /// Whether a segment is empty: there is nothing at such a path. Only what a proxy passes on may have any.
+    /// Whether the path has an empty segment. Only the proxied part of a path may have one.
     private func hasGap(_ segments: [String]) -> Bool {
         guard let first = segments.firstIndex(of: "") else { return false }
         let passed = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1
@@ -65,7 +64,8 @@ package struct RequestPath: Sendable, Hashable {
         verb = isOldWatch ? "watch" : Self.verb(method, name: name, isWatch: isWatch)
     }
 
-    /// `namespaces/ns/pods/...` gives the namespace; `namespaces/ns` and its own subresources are the Namespace object.
+    /// Takes the namespace from a path such as `namespaces/ns/pods/...`. `namespaces/ns` and its own subresources
+    /// address the Namespace object itself.
     private mutating func takeNamespace(_ parts: inout [String]) {
         guard parts.first == "namespaces", parts.count > 1 else { return }
         namespace = parts[1]
@@ -86,7 +86,7 @@ package struct RequestPath: Sendable, Hashable {
         }
     }
 
-    /// The namespace to look in: a Namespace object itself lies at cluster scope.
+    /// The namespace that contains the object. It is nil for a Namespace object, which is cluster-scoped.
     package var scope: String? { isBelowNamespace ? namespace : nil }
 
     private static func percentDecoded(_ piece: Substring) -> String? {

@@ -1,5 +1,5 @@
-// One request on its way to its answer: its user, its attributes, the form of its answer, and the one place that writes
-// heads. An exchange answers exactly once.
+// The context of one API request: its user, its attributes and the negotiated response format. All response headers are
+// written here. An exchange responds exactly once.
 import API
 import NIOCore
 import NIOHTTP1
@@ -21,15 +21,15 @@ struct Exchange: Sendable {
     var representation = Representation.json
     /// Warnings that every answer to this request carries.
     var warnings: [String] = []
-    /// nil: the request is not recorded.
+    /// The request's audit trail; nil if it is not audited.
     var audit: AuditTrail?
-    /// nil: the request needs no seat.
+    /// The request's seat in flow control; nil if it needs none.
     var seat: FlowSeat?
-    /// When a write was proposed and committed; nil: the request reads.
+    /// The times at which a write was proposed and committed; nil for a read.
     var times: WriteTimes?
-    /// How priority and fairness classified the request.
+    /// The headers that say how API Priority and Fairness classified the request.
     var flowHeaders: [(String, String)] = []
-    /// The answer is a refusal, and certainly nothing was done.
+    /// The response is an error, and the request certainly had no effect.
     var isUnexecuted = false
 
     var schema: SchemaTable { catalogue.schema }
@@ -40,7 +40,7 @@ struct Exchange: Sendable {
 
     func query(_ name: String) -> String? { request.query(name) }
 
-    /// The head that every answer has.
+    /// The headers of every response.
     func headers(_ contentType: String, warnings: [String] = [], more: [(String, String)] = []) -> [(String, String)] {
         var headers = [("content-type", contentType), ("audit-id", auditID)]
         if !more.contains(where: { $0.0 == "cache-control" }) { headers.append(("cache-control", "no-cache, private")) }
@@ -49,7 +49,7 @@ struct Exchange: Sendable {
         return headers + more
     }
 
-    /// A quoted-string of RFC 9110 §5.6.4; what cannot stand in a header is left out.
+    /// Encodes a quoted-string (RFC 9110 §5.6.4), dropping characters that a header cannot contain.
     private static func quoted(_ text: String) -> String {
         var out = "\""
         for scalar in text.unicodeScalars where scalar.value >= 0x20 && scalar.value != 0x7f {
@@ -86,7 +86,7 @@ struct Exchange: Sendable {
         if let audit { audit.answered(audited, status, contentType, body, send: send) } else { send() }
     }
 
-    /// Answers with a head alone.
+    /// Responds without a body.
     func empty(_ status: Int) {
         observer.answered(self, status: status, bytes: 0)
         let head = [("audit-id", auditID), ("cache-control", "no-cache, private")] + flowHeaders
@@ -119,25 +119,25 @@ struct Exchange: Sendable {
         }
     }
 
-    /// Refuses. A Status is always in JSON or in the encoding that the client asked for, never a Table.
+    /// Responds with an error. The Status is in JSON or in the requested encoding, never a Table.
     func fail(_ error: StatusError, warnings: [String] = []) {
         var more: [(String, String)] = []
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
             more.append(("retry-after", "\(seconds)"))
         }
         var refused = self
-        // A request with several writes may have done the first ones.
+        // A request with several writes may have completed the first ones.
         refused.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
         refused.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
     }
 }
 
-/// Warnings are headers: clients refuse an answer whose head is too long.
+/// Limits the size of warnings: they are sent as headers, and clients reject oversized headers.
 enum WarningTexts {
     static let totalMax = 4096
     static let itemMax = 256
 
-    /// Each once; when all together are too long each is cut, and those beyond the total are left out.
+    /// Removes duplicates. If the total is too long, truncates each warning and drops those beyond the limit.
     static func shortened(_ texts: [String]) -> [String] {
         if texts.isEmpty { return [] }
         var seen: Set<String> = []

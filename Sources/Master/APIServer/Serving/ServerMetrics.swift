@@ -1,5 +1,4 @@
-// The metrics of the API server, under upstream's names. They are cheap enough for every request and do not depend on
-// the kinds that are served.
+// The API server's Prometheus metrics, with kube-apiserver's names. They are cheap enough to update on every request.
 import API
 import Glibc
 import NIOCore
@@ -7,7 +6,7 @@ import NetHTTP
 import Objects
 import Synchronization
 
-/// Counts requests and times; bounds how many are under way.
+/// Counts requests and times; bounds how many are in progress.
 final class ServerMetrics: Sendable {
     let registry: MetricsRegistry
     let requests: MetricFamily
@@ -49,7 +48,7 @@ final class ServerMetrics: Sendable {
         ProcessMetrics.register(registry)
     }
 
-    /// A client has shown a certificate that ends then, in seconds since 1970.
+    /// Records the expiry of a client certificate, in seconds since 1970.
     func sawCertificate(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
 
     fileprivate func refused(_ status: Int, _ labels: [String]) {
@@ -65,7 +64,7 @@ final class RequestObserver: Sendable {
     private let isAnswered = Atomic<Bool>(false)
     /// Nanoseconds in which the request waited for a seat.
     private let waiting = Atomic<Int64>(0)
-    /// nil: requests are not traced.
+    /// The request's span; nil if requests are not traced.
     let span: RequestSpan?
 
     init(_ metrics: ServerMetrics, _ slow: SlowRequests, _ span: RequestSpan?) {
@@ -98,7 +97,7 @@ final class RequestObserver: Sendable {
         if bytes > 0 { metrics.responseSizes.observe(Double(bytes), labels.list) }
     }
 
-    /// The request had no seat since `start`.
+    /// Records that the request has waited for a seat since `start`.
     func waited(since start: ContinuousClock.Instant) {
         waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
@@ -106,8 +105,8 @@ final class RequestObserver: Sendable {
     /// The client went away before it was answered.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
-    /// A stream began: it counts as under way until the returned closure is called. `status`: the code of another
-    /// server's answer; nil: the stream is granted.
+    /// Records the start of a stream, which counts as in progress until the returned closure is called. `status` is the
+    /// code of another server's response, or nil if this server grants the stream.
     func streams(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
         let labels = Labels(exchange).list
         let metrics = metrics
@@ -129,7 +128,8 @@ final class RequestObserver: Sendable {
         var version = ""
         var list: [String] { ["apiserver", group, resource, scope, subresource, verb, version] }
 
-        /// Only names that the schema knows become labels, so that hostile paths do not grow the registry.
+        /// The labels of a request. Only names that the schema knows are used, so that arbitrary paths cannot grow the
+        /// registry.
         init(_ exchange: Exchange) {
             let attributes = exchange.attributes
             verb = Self.verb(attributes, exchange.request)
@@ -146,7 +146,7 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
-        /// Upstream's metrics name writes by their methods, and so do the rules that read them.
+        /// The `verb` label. As in Kubernetes, writes are labelled by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
             switch attributes.verb {

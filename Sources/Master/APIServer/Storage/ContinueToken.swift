@@ -1,14 +1,13 @@
-// The token with which a client gets the next part of a list: the revision that the list shows and the last key of the
-// part before. Opaque to clients. It holds nothing that the list's own URL does not decide: a forged token reads only
-// what its user may list anyway.
+// The `continue` token of a paginated list: the list's revision and the last key of the previous page. It is opaque to
+// clients. It is not signed, because a forged token can read only what its user may list anyway.
 import API
 import KVCore
 import NetPKI
 
 struct ContinueToken: Sendable, Hashable {
-    /// Nil: the current revision, which may be inconsistent with the first part.
+    /// The revision at which the list continues; nil for the current one, which may be inconsistent with earlier pages.
     var revision: Revision?
-    /// The key's rest after the list's prefix; the list goes on behind it.
+    /// The last key of the previous page, without the list's prefix.
     var after: [UInt8]
 
     init(revision: Revision?, after: [UInt8]) {
@@ -39,7 +38,7 @@ struct ContinueToken: Sendable, Hashable {
         }
     }
 
-    /// Base64url with or without padding, as lenient as upstream's.
+    /// Decodes base64url with or without padding, as leniently as upstream.
     private static func decoded(_ text: String) -> [UInt8]? {
         var plain = String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }.filter { $0 != "=" })
         while plain.utf8.count % 4 != 0 { plain += "=" }

@@ -1,5 +1,5 @@
-// One change of one object on its way to all its watchers: parsed at most once, encoded at most once per (type,
-// representation). Confined to the feed's event loop. It must never be changed after a watcher has seen it.
+// One change of one object, shared by all its watchers. It is parsed at most once, and encoded at most once per event
+// type and format. It is confined to the watch feed's event loop, and must not change after a watcher has seen it.
 import API
 import KVCore
 import NIOCore
@@ -19,7 +19,7 @@ final class FeedObject {
     let name: String
     private var cachedLabels: [String: String]?
     private var cachedTree: JSON?
-    /// Of a pod; "" when it has none.
+    /// The node of a pod; empty if it has none.
     private(set) lazy var nodeName = stored.nodeName
 
     init(stored: StoredObject, namespace: String, name: String) {
@@ -35,7 +35,7 @@ final class FeedObject {
         return labels
     }
 
-    /// Forgets what was read out of the bytes.
+    /// Drops the cached parse results.
     func settle() {
         cachedLabels = nil
         cachedTree = nil
@@ -54,7 +54,7 @@ final class FeedEvent {
     let revision: Revision
     let current: FeedObject?
     let previous: FeedObject?
-    /// There are few forms: a search costs less than a hash.
+    /// The cached encodings. There are few, so a linear search is cheaper than a hash.
     private var encoded: [(key: EncodingKey, bytes: ByteBuffer)] = []
 
     struct EncodingKey: Equatable {
@@ -71,7 +71,7 @@ final class FeedEvent {
         self.previous = previous
     }
 
-    /// Of the objects on both sides.
+    /// The stored size of the current and the previous object together.
     var storedBytes: Int { (current?.stored.bytes.count ?? 0) + (previous?.stored.bytes.count ?? 0) }
 
     /// The bytes of this event, made by `make` the first time.

@@ -1,6 +1,6 @@
-// The writes that created and bound the latest pods through this master, with times to the microsecond: objects have
-// whole seconds. In memory only, with a limit: the oldest pods go first. `tern trace pod` puts the journals of all
-// masters together.
+// An in-memory journal of the writes that created and bound recent pods through this master, with microsecond
+// timestamps (objects have only seconds). When it is full, the oldest pods are dropped. `tern trace pod` merges the
+// journals of all masters.
 import API
 import Admission
 import KVCore
@@ -8,14 +8,14 @@ import Objects
 import Synchronization
 import Tracing
 
-/// A write that moved a pod on.
+/// A write that created or bound a pod.
 struct PodWrite: Sendable {
     enum Action: String, Sendable { case create, bind }
     var action: Action
     var user: String
     /// The client as the owner of the pod's fields: `kubectl-run`.
     var manager: String
-    /// The ID of the request; nil: a loop of this master wrote.
+    /// The ID of the request; nil for a write by one of this master's control loops.
     var request: String?
     var began: Double
     var marks: WriteTimes.Marks
@@ -34,12 +34,12 @@ struct PodWrite: Sendable {
 
 package final class PodJournal: Sendable {
     static let podsMax = 2048
-    /// Of texts that clients choose.
+    /// The length limit of client-supplied strings.
     private static let textMax = 128
 
     private struct State {
         var writes: [String: [PodWrite]] = [:]
-        /// Uids in the order of their first write; `next` is the place of the oldest when all places are taken.
+        /// The pods' uids in the order of their first write. When the ring is full, `next` is the index of the oldest.
         var uids: [String] = []
         var next = 0
     }
@@ -79,7 +79,7 @@ package final class PodJournal: Sendable {
     /// The writes of one pod that went through this master, as `PodTrace` reads them.
     package func writes(of uid: String) -> [JSON] { state.withLock { $0.writes[uid] ?? [] }.map(\.tree) }
 
-    /// Requests over HTTP have a span of their own: only writes of this master's loops are recorded here.
+    /// HTTP requests have their own span, so only writes by this master's controllers are recorded here.
     private func trace(_ write: PodWrite, _ pod: JSON) {
         guard let tracer, write.request == nil, let committed = write.marks.committed,
             let cause = tracer.context(ofPod: pod.uid, annotation: pod.annotations[TraceContext.annotation])

@@ -1,5 +1,6 @@
-// The admission of writes: the data that webhooks and policies need for a plan, the calls of webhooks between two
-// plans, and requests that store no object of their own (evictions, bindings, tokens, reviews, exec).
+// Connects writes to admission: provides the data that webhooks and policies need, and calls webhooks between two
+// planning rounds. It also admits requests that store no object of their own (evictions, bindings, tokens, reviews,
+// exec).
 import API
 import Admission
 import KVCore
@@ -53,7 +54,7 @@ extension ResourceStore {
         return options
     }
 
-    /// Admission of an object that a client posts to do something: webhooks and policies may change or refuse it.
+    /// Runs admission on an object that a client posts as an action. Webhooks and policies may change or reject it.
     func admitted(
         _ call: WriteCall, _ operation: WriteRequest.Operation, _ object: JSON, _ view: KVView
     ) throws(StatusError) -> (object: JSON, notes: AdmissionNotes) {

@@ -1,6 +1,5 @@
-// Server-side apply of objects, and the owners of fields in ordinary writes. Owners are kept for objects that were
-// applied once, and for those of clients that will take over their own fields when they change to server-side apply.
-// Other objects carry no owners.
+// Server-side apply, and the tracking of `managedFields` in ordinary writes. Field managers are tracked only for
+// objects that have been applied, by server-side apply or by `kubectl apply`. Other objects have no `managedFields`.
 import API
 import Admission
 import KVCore
@@ -104,7 +103,7 @@ extension ResourceStore {
             hasStatus: hasStatus(call), now: Timestamp.text(call.consultation.now(now)))
     }
 
-    /// The owners after an ordinary write; nil: none are kept.
+    /// The `managedFields` after an ordinary write; nil if none are tracked.
     func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields? {
         if let managed = call.managed { return managed }
         let existing = ManagedFields(old?["metadata", "managedFields"]) ?? ManagedFields()

@@ -1,5 +1,5 @@
-// Creating objects. Order as upstream's: admission, the kind's preparation, validation, validating admission,
-// allocation, transaction.
+// Creates objects. The steps are in kube-apiserver's order: mutating admission, the kind's preparation, validation,
+// validating admission, allocation, and the transaction.
 import API
 import Access
 import Admission
@@ -9,7 +9,7 @@ import Objects
 import Tracing
 
 extension ResourceStore {
-    /// Retries of a generated name that meets an existing object.
+    /// The number of retries when a generated name collides with an existing object.
     static let generatedNamesMax = 8
 
     /// Stores a new object that was decoded and defaulted.
@@ -50,7 +50,7 @@ extension ResourceStore {
         return outcome
     }
 
-    /// System metadata of a new object; what clients may not choose is overwritten.
+    /// Sets the system metadata of a new object, overwriting the fields that clients may not choose.
     private func stamped(_ given: JSON, _ call: WriteCall, uid: String) -> JSON {
         var object = given
         object["metadata", "uid"] = .string(uid)
@@ -62,8 +62,7 @@ extension ResourceStore {
         return object
     }
 
-    /// A PUT or an apply that creates: as `create`, inside the plan of the update. The user needs the right to create
-    /// as well.
+    /// Plans a PUT or an apply that creates the object. The user also needs permission to create.
     func planUpsertCreate(_ given: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
         var call = given
         call.attributes.verb = "create"
@@ -125,7 +124,7 @@ extension ResourceStore {
 }
 
 extension JSON {
-    /// kind, apiVersion, metadata first; metadata in upstream's order.
+    /// The object with kind, apiVersion and metadata first, and the metadata in Kubernetes' order.
     func ordered(_ kind: GroupVersionKind) -> JSON {
         var members: [JSONObject.Member] = [
             .init(key: "kind", value: .string(kind.kind)), .init(key: "apiVersion", value: .string(kind.apiVersion))

@@ -1,5 +1,5 @@
-// PUT and PATCH of an object or of one of its subresources, over trees: shared by the HTTP handlers and the in-process
-// client.
+// PUT and PATCH of an object or subresource, on parsed JSON trees. The HTTP handlers and the in-process client share
+// this code.
 import API
 import Access
 import KVCore
@@ -47,7 +47,8 @@ extension ResourceStore {
         }
     }
 
-    /// Unknown fields that a patch brings are warned of once; the transformation itself may run several times.
+    /// The warnings about unknown fields in a patch. They are computed once here, because the patch itself may be
+    /// applied several times.
     private func patchWarnings(
         _ call: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
     )
@@ -101,7 +102,7 @@ extension ResourceStore {
         }
     }
 
-    /// As upstream's patch library writes it: members in order of their names, but for the metadata.
+    /// The tree with its members sorted by name, except inside the metadata, as upstream's patch library writes it.
     private static func sortedMembers(_ tree: JSON) -> JSON {
         guard let metadata = tree["metadata"] else { return tree.sorted }
         var sorted = tree.sorted

@@ -1,16 +1,16 @@
-// Replacing and patching objects: one path, since a patch is a replacement whose new object is made from the stored
-// one. An update that changes nothing is not written, so that it wakes no watcher.
+// The update path, shared by PUT and PATCH: a patch is an update whose new object is derived from the stored one. An
+// update that changes nothing is not written, so it triggers no watch event.
 import API
 import Admission
 import KVCore
 import Kinds
 import Objects
 
-/// Makes the new object out of the stored one (nil: absent). Throws a refusal.
+/// Computes the new object from the stored one, which is nil if it does not exist. Throws to reject the write.
 typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> JSON
 
 extension ResourceStore {
-    /// Replaces the object (or a subresource of it) by what `transform` makes.
+    /// Replaces the object (or a subresource of it) with the result of `transform`.
     func update(_ given: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome {
         let call = await leased(given)
         return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
@@ -21,7 +21,7 @@ extension ResourceStore {
         }
     }
 
-    /// PUT of an absent object: a few kinds are created by it.
+    /// Plans a PUT of an absent object, which creates it for a few kinds.
     private func planUpsert(
         _ call: WriteCall, _ transform: Transformation, _ view: KVView
     ) throws(StatusError)
@@ -102,7 +102,7 @@ extension ResourceStore {
         let value = encoded(object, call, view)
         var unchanged = outcome
         unchanged.object["metadata", "resourceVersion"] = .string(old.resourceVersion)
-        // A value that another key encrypts now is written again.
+        // A value that was encrypted with an old key is rewritten even if it is unchanged.
         let isStale = view.isStale(call.key)
         if write.effects.isEmpty && !isStale && StoredObject.areSame(value, kv.value) { return .answer(unchanged) }
         return WritePlan(

@@ -29,7 +29,7 @@ extension ResourceStore {
         }
     }
 
-    /// The stored object in the version of the write; nil: it is unreadable. Throws if `prepare` did not convert it.
+    /// The stored object in the version of the write; nil if it is unreadable. Throws if `prepare` did not convert it.
     func current(_ kv: KeyValue, _ call: WriteCall) throws(StatusError) -> JSON? {
         if kv.isEncrypted { throw Refusals.unreadable(kv, store.opener) }
         guard let stored = StoredObject(kv.value, revision: kv.modRevision) else { return nil }
@@ -68,7 +68,7 @@ extension ResourceStore {
         return call.gvr == Definition.resource && view.allowsCompressedValues ? StoredObject.compressed(value) : value
     }
 
-    /// The conversion that a new object still needs; nil: none.
+    /// The webhook conversion that a new object needs before it is stored, if any.
     func unconverted(
         _ object: JSON, _ call: WriteCall, unchanged: (value: [UInt8], outcome: WriteOutcome)? = nil
     ) -> UnconvertedObject? {

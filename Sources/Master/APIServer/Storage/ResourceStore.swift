@@ -1,7 +1,7 @@
-// Every change is the same write: read current state from memory, transform the tree, propose one guarded transaction,
-// and begin again when a guard failed. Several masters do this at the same time; the guards make it race-free. A
-// refusal that is based on local state reaches no client before ReadIndex has confirmed it: a lagging follower must not
-// deny an object that another master just made.
+// The single write path of the API server. A write reads the current state from memory and *plans* a transaction, whose
+// guards (conditions) assert what it read. If a guard fails because of a concurrent write, it is planned again. This
+// lets all masters write at once without locks. An error that is based on local state is returned only after a
+// ReadIndex has confirmed it: a lagging master must not deny an object that another master has just created.
 import API
 import Access
 import Admission
@@ -15,22 +15,23 @@ import Raft
 package struct ResourceStore: Sendable {
     static let attemptsMax = 24
 
-    /// A write that began longer ago is not planned again when a guard fails. It may have been held while leadership
-    /// moved: its client may have given up and written through another master, and the old write must not overwrite
-    /// that.
+    /// A write that is older than this is not retried after a conflict. It may have been delayed by a leader change,
+    /// and its client may since have written through another master; the old write must not overwrite that.
     let replansWithin: Duration
     /// The time limit for all webhooks of one write.
     let webhookTimeMax: Duration
     package let store: any ReplicatedStore
     let catalogue: LiveCatalogue
     let policy: Policy
+    /// Caches the parsed JSON of stored objects.
     let trees: TreeCache
+    /// Tracks the revision at which an RBAC object last changed. Compiled RBAC rules are cached until it changes.
     let roles = ChangeStamp(prefix: "/registry/rbac.authorization.k8s.io/")
     let pods = PodIndex()
     let eventLease = EventLease()
     let quotas = QuotaLedger()
     let admissions = LiveAdmissionRegistry()
-    /// nil: webhooks cannot be called.
+    /// Calls admission webhooks; nil if this server cannot call any.
     let webhooks: WebhookCaller?
     let converter: ObjectConverter
     package let journal: PodJournal
@@ -61,14 +62,14 @@ package struct ResourceStore: Sendable {
         ViewReader(view: view, schema: schema, trees: trees, pods: pods, stamp: nil)
     }
 
-    /// A reader of the current state. The stamp is taken before the view, so that rules compiled from the view are
-    /// never older than their stamp.
+    /// A reader of the current state. The revision of the last RBAC change is read before the view, so that cached RBAC
+    /// rules are never older than the revision that they are cached under.
     package func reader() -> ViewReader {
         let stamp = roles.stamp
         return ViewReader(view: store.view(), schema: schema, trees: trees, pods: pods, stamp: stamp)
     }
 
-    /// Events are stored under a lease, so that they expire.
+    /// The call with a lease if it writes an Event, so that the Event expires.
     func leased(_ call: WriteCall) async -> WriteCall {
         guard call.gvr.stored == GroupVersionResource("", "", "events"), !call.isDryRun else { return call }
         var leased = call
@@ -81,7 +82,8 @@ package struct ResourceStore: Sendable {
         return policy.kinds.behavior(call.resource.resource)
     }
 
-    /// A write by the definition that a view holds: it may be newer than the one by which the object was decoded.
+    /// Returns the call and the object of a custom resource, adapted to its CRD as stored in `view`. The CRD may have
+    /// changed since the request was decoded.
     func defined(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
         guard let custom = call.resource.custom else { return (call, object) }
         let stored = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
@@ -99,7 +101,7 @@ package struct ResourceStore: Sendable {
 package struct WriteCall: Sendable {
     var attributes: RequestAttributes
     package var resource: ResourceSchema
-    /// Nil for cluster-scoped kinds.
+    /// The namespace; nil for cluster-scoped kinds.
     var namespace: String?
     package var name: String
     package var subresource = ""
@@ -107,9 +109,10 @@ package struct WriteCall: Sendable {
     var fieldManager = ""
     /// The subresource that is recorded with owners of fields, when it differs from `subresource`.
     var fieldSubresource: String?
-    /// The owners of the object's fields, when an apply has found them.
+    /// The object's `managedFields`, if an apply has computed them.
     var managed: ManagedFields?
-    /// The entry does nothing unless this is the leader's term when it is appended.
+    /// The leader's term that the write depends on. If its Raft log entry is appended in another term, the write has no
+    /// effect.
     var fence: Term?
     /// The lease that the object is stored under.
     var lease = LeaseID.none
@@ -117,7 +120,8 @@ package struct WriteCall: Sendable {
     var warnings: [String] = []
     /// The client's `fieldValidation`, which is passed to webhooks.
     var fieldValidation = ""
-    /// Kept over all rounds of planning.
+    /// The state that survives when the write is planned again: the responses of admission and authorization webhooks,
+    /// the write's timestamp and its timings.
     var consultation = Consultation()
 
     var gvr: GroupVersionResource { resource.resource }
@@ -144,7 +148,7 @@ struct WritePlan: Sendable {
     /// The new object, when it has to be converted before the transaction is proposed.
     var unconverted: UnconvertedObject?
 
-    /// Nothing to write: a dry run, or an update that changes nothing.
+    /// A plan that writes nothing: a dry run, or an update that changes nothing.
     static func answer(
         _ outcome: WriteOutcome, _ annotations: [(key: String, value: String)] = []
     ) -> WritePlan {
@@ -153,14 +157,16 @@ struct WritePlan: Sendable {
 }
 
 extension ResourceStore {
-    /// Plans on local state, proposes, and repeats both while guards fail. `plan` is run again from admission each
-    /// time, also after a webhook has answered. `call`: names a custom resource that the plan reads.
+    /// Plans the write on local state and proposes it, and repeats both while guards fail. `plan` starts again from
+    /// admission each time, also after a webhook has responded. An update or apply passes itself as `call`, so that the
+    /// stored custom resource is converted to the request's version before `plan` reads it.
     func commit(
         _ fence: Term?, _ consultation: Consultation, reading call: WriteCall? = nil,
         _ plan: @Sendable (KVView) throws(StatusError) -> WritePlan
     ) async throws(StatusError) -> WriteOutcome {
         var view = store.view()
         let began = ContinuousClock.now
+        // The time spent waiting for webhooks, which does not count against `replansWithin`.
         var asked = Duration.zero
         for _ in 0..<Self.attemptsMax {
             let decided = try await converted(try await decide(view, consultation, call, &asked, plan), view)
@@ -187,7 +193,7 @@ extension ResourceStore {
         throw Status.failure("Conflict", "the object is written too often by others; please try again", details: [:])
     }
 
-    /// Nil: the write had to wait for others that use the same quota. These have ended now, and it must be planned
+    /// Proposes the plan. Returns nil if the write had to wait for others that use the same quota, and must be planned
     /// again.
     private func propose(_ given: Txn, _ charge: QuotaCharge?, _ fence: Term?) async throws(StatusError) -> TxnResult? {
         let txn = try await store.sealed(given)
@@ -200,6 +206,7 @@ extension ResourceStore {
                 eventLease.forget()
                 throw StoreRefusal.status(error)
             case .held:
+                // The write must first wait for other writes to this namespace that are in flight.
                 await quotas.wait(charge.namespace)
                 return nil
             case .refused(let error):
@@ -218,8 +225,9 @@ extension ResourceStore {
         }
     }
 
-    /// Plans a write. A refusal is final only when the state after ReadIndex leads to it too. Adds the time that
-    /// webhooks took to `asked`.
+    /// Runs `plan` until it returns a plan or a final error. `plan` is synchronous: to call a webhook, it records the
+    /// call in `consultation` and throws. This function then makes the recorded calls, adds their duration to `asked`
+    /// and runs `plan` again. Any other error is final only after a ReadIndex has confirmed the state that caused it.
     private func decide(
         _ given: KVView, _ consultation: Consultation, _ call: WriteCall?, _ asked: inout Duration,
         _ plan: (KVView) throws(StatusError) -> WritePlan
@@ -252,13 +260,14 @@ extension ResourceStore {
 }
 
 extension WriteOutcome {
+    /// The outcome with `revision` as the object's resourceVersion.
     func stamped(_ revision: Revision) -> WriteOutcome {
         var outcome = self
         outcome.object["metadata", "resourceVersion"] = .string("\(revision)")
         return outcome
     }
 
-    /// Keeps the place of resourceVersion in metadata for `stamped`.
+    /// Reserves the position of resourceVersion in the metadata, for `stamped`.
     static func of(_ object: JSON, _ kind: GroupVersionKind, _ warnings: [String]) -> WriteOutcome {
         var object = object
         object["metadata", "resourceVersion"] = ""

@@ -10,7 +10,8 @@ import Logging
 import NIOCore
 import Objects
 
-/// Where a watcher's events go. Called on the feed's event loop; answers false when the watcher takes no more.
+/// The receiver of a watcher's events. Called on the feed's event loop; `deliver` returns false when the watcher
+/// accepts no more.
 protocol WatchSink: AnyObject, Sendable {
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool
     func bookmark(_ revision: Revision)
@@ -23,12 +24,12 @@ struct WatchSubscription: Sendable {
     var resource: ResourceSchema
     var namespace: String?
     var filter: ObjectFilter
-    /// Events after this revision.
+    /// The revision after which events are delivered.
     var after: Revision
     var wantsBookmarks: Bool
-    /// Nil = open end.
+    /// The duration of the watch; nil for no limit.
     var timeoutSeconds: Int?
-    /// Converts objects that are stored in another version; nil: they are shown as they are.
+    /// Converts objects that are stored in another version. If nil, they are shown as they are.
     var converting: ResourceStore?
     /// One of the master's own loops watches: it gets bookmarks on request.
     var isInProcess = false
@@ -83,7 +84,7 @@ final class WatchFeed: Sendable {
         }
     }
 
-    /// From now on only these resources are served: watches of others end.
+    /// Sets the served resources. Watches of all other resources end.
     func serve(_ resources: [ResourceSchema]) {
         eventLoop.execute {
             for hub in self.state.value.serve(resources) { self.end(hub.removeWatchers()) }
@@ -106,7 +107,7 @@ final class WatchFeed: Sendable {
         sendRequestedBookmarks()
     }
 
-    /// Watches that begin before the store is followed again end at once, and their clients start them again.
+    /// Ends all watches. New ones also end at once until the store is followed again, and their clients restart them.
     private func endAll() {
         state.value.isFollowing = false
         end(state.value.removeAllWatchers())
@@ -124,7 +125,7 @@ final class WatchFeed: Sendable {
         let hub = found
         let event = store.opened(stored)
         if event.isEncrypted {
-            // Watchers must not miss it: all read again, and are told what is wrong.
+            // Watchers must not silently miss this event, so all watches end with an error and clients list again.
             hub.reset(at: event.current.modRevision)
             return end(hub.removeWatchers())
         }

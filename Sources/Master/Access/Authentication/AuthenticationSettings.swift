@@ -1,4 +1,4 @@
-// The settings for authentication: outside issuers of tokens, and anonymous requests. The file has the format of
+// Authentication settings: external token issuers (OpenID Connect), and anonymous requests. The file has the format of
 // kube-apiserver's `AuthenticationConfiguration`.
 import API
 import NetPKI
@@ -23,7 +23,7 @@ package struct AuthenticationSettings: Sendable {
     package typealias Problem = SettingsProblem
 
     package var issuers: [IssuerRules] = []
-    /// nil: the file does not contain it, and the flag decides.
+    /// The settings for anonymous requests; nil if the file has none, and the flag decides.
     package var anonymous: AnonymousAccess?
 
     package init() {}
@@ -80,9 +80,9 @@ package struct OpenIDFlags: Sendable {
     package var usernamePrefix = ""
     package var groupsClaim = ""
     package var groupsPrefix = ""
-    /// `key=value`.
+    /// The claims that tokens must have, as `key=value`.
     package var requiredClaims: [String] = []
-    /// PEM; "": the machine's authorities.
+    /// The CA certificates in PEM; empty means the system's trust store.
     package var authority = ""
     package var algorithms: [String] = []
 

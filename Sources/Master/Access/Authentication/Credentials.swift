@@ -1,4 +1,4 @@
-// The credentials that a client sent, and the user to whom they belong.
+// The unverified credentials of a request, and the result of authenticating them.
 import API
 import Kinds
 import Objects
@@ -19,7 +19,7 @@ package struct Credentials: Sendable, Hashable {
     /// The token of `Authorization: Bearer` (or of the WebSocket subprotocol `base64url.bearer.authorization.k8s.io.`);
     /// nil when none was sent.
     package var bearerToken: String?
-    /// `Impersonate-User`, `-Uid`, `-Group`, `-Extra-*`, with lower-cased names; empty: no impersonation is asked.
+    /// `Impersonate-User`, `-Uid`, `-Group`, `-Extra-*`, with lower-cased names; empty if no impersonation is asked.
     package var impersonation: [(name: String, value: String)] {
         zip(impersonationNames, impersonationValues).map { ($0, $1) }
     }
@@ -29,7 +29,7 @@ package struct Credentials: Sendable, Hashable {
     package var path = ""
     private var impersonationNames: [String] = []
     private var impersonationValues: [String] = []
-    /// Seconds since 1970.
+    /// The time of the request, in seconds since 1970.
     package var now: Double
 
     package init(
@@ -44,7 +44,7 @@ package struct Credentials: Sendable, Hashable {
     }
 }
 
-/// A certificate of the front proxies' authority, with the headers of its request.
+/// A certificate of the front proxies' CA, with the headers of its request.
 package struct FrontProxy: Sendable, Hashable {
     package struct Header: Sendable, Hashable {
         package var name: String
@@ -75,6 +75,6 @@ package struct Identification: Sendable, Hashable {
     package var user: UserInfo
     /// Facts about the credentials for the audit log.
     package var annotations: [String: String] = [:]
-    /// The Secret whose token was shown, when its label does not name this day yet.
+    /// The token's Secret, if its last-used label needs an update.
     package var usedSecret: Secret?
 }

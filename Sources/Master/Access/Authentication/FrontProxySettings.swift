@@ -1,11 +1,11 @@
 // Front proxies authenticate clients themselves and name the user in headers, as kube-apiserver does for aggregated
-// APIs. They need a client certificate of the front proxies' own authority. Without it the headers have no effect.
+// APIs. They need a client certificate of the front proxies' own CA. Without it the headers have no effect.
 import API
 import Objects
 
 /// The `--requestheader-...` flags of kube-apiserver, with the values that kubeadm gives them.
 package struct FrontProxySettings: Sendable, Equatable {
-    /// The allowed common names of certificates; empty: every certificate of the authority.
+    /// The allowed common names of certificates; empty allows every certificate of the CA.
     package var allowedNames = ["front-proxy-client"]
     package var userHeaders = ["X-Remote-User"]
     package var uidHeaders = ["X-Remote-Uid"]
@@ -14,7 +14,7 @@ package struct FrontProxySettings: Sendable, Equatable {
 
     package init() {}
 
-    /// nil: the certificate may not name users, or the headers name none.
+    /// The user in a front proxy's headers; nil if its certificate may not name users, or if the headers name none.
     func user(_ proxy: FrontProxy) -> UserInfo? {
         guard allowedNames.isEmpty || allowedNames.contains(proxy.commonName) else { return nil }
         let headers = proxy.headers.map { (name: $0.name.lowercased(), value: $0.value) }

@@ -9,7 +9,7 @@ import Synchronization
 package struct TokenIssuer: Sendable {
     /// The issuer of new tokens.
     package var issuer: String { issuers[0] }
-    /// Tokens of all of them are accepted.
+    /// The issuers whose tokens are accepted.
     private let issuers: [String]
     private let jwksURI: String
     /// The audiences of this API server.
@@ -21,7 +21,7 @@ package struct TokenIssuer: Sendable {
     package let extendsTokens: Bool
     private let verified = VerifiedTokens()
 
-    /// The lifetime that kubelets request. As in upstream, such tokens are valid for a year unless the operator wants
+    /// The lifetime that kubelets request. As in Kubernetes, such tokens are valid for a year unless the operator wants
     /// it otherwise, and their use causes a warning after this time.
     package static let kubeletSeconds: Int64 = 3607
     package static let extendedSeconds: Int64 = 365 * 24 * 3600
@@ -74,7 +74,8 @@ package struct TokenIssuer: Sendable {
     /// Whether this token was already verified.
     func knows(_ token: String) -> Bool { verified.claims(token) != nil }
 
-    /// The warning for a token that its kubelet should have replaced: the client does not read the file again.
+    /// The warning for a token that the kubelet has already replaced, which means that the client does not reread the
+    /// token file.
     private static func staleness(_ claims: JSON, now: Double) -> [String: String] {
         guard let limit = claims["kubernetes.io", "warnafter"]?.double, now > limit else { return [:] }
         let subject = claims["sub"]?.string ?? ""
@@ -109,7 +110,7 @@ package struct TokenIssuer: Sendable {
         }
     }
 
-    /// `/.well-known/openid-configuration`
+    /// The document at `/.well-known/openid-configuration`.
     package func openIDConfiguration() -> JSON {
         [
             "issuer": .string(issuer), "jwks_uri": .string(jwksURI),
@@ -120,7 +121,7 @@ package struct TokenIssuer: Sendable {
         ]
     }
 
-    /// `/openid/v1/jwks`
+    /// The document at `/openid/v1/jwks`.
     package func openIDKeys() -> JSON {
         do { return try JSON.parse(ServiceAccountPublicKey.jwks(verificationKeys)) } catch { return ["keys": []] }
     }

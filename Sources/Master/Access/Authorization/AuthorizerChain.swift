@@ -1,5 +1,5 @@
-// The authorizers of a master with settings of its own, in their order. The first that allows or denies decides. The
-// order can be replaced while requests run.
+// A configured list of authorizers. The first one that allows or denies a request decides. The list can be replaced
+// while requests are running.
 import API
 import Logging
 import NIOCore
@@ -18,7 +18,7 @@ package final class AuthorizerChain: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
 
-    /// `servers`: the webhooks' servers, by the paths of their kubeconfigs.
+    /// `servers` holds the webhooks' servers by the paths of their kubeconfigs.
     package init(
         _ settings: AuthorizationSettings, servers: [String: AuthorizationServer], metrics: MetricsRegistry,
         group: any EventLoopGroup, logger: Logger
@@ -29,7 +29,7 @@ package final class AuthorizerChain: Sendable {
         replace(settings, servers: servers)
     }
 
-    /// Answers of former webhooks are forgotten.
+    /// Replaces the authorizers. Cached answers of the former webhooks are dropped.
     package func replace(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
         let made = settings.steps.map { step -> Step in
             switch step {
@@ -54,7 +54,7 @@ package final class AuthorizerChain: Sendable {
 }
 
 extension Authorizer {
-    /// By the steps of a chain; the user is no member of system:masters.
+    /// Asks the steps of a chain in order until one has an opinion. The caller has already handled system:masters.
     func authorize(
         _ request: RequestAttributes, _ steps: [AuthorizerChain.Step], _ reader: any ObjectReader
     ) -> AuthorizationDecision {

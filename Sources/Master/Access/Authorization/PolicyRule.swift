@@ -1,5 +1,5 @@
-// A rule of a Role. `covers` compares rules with rules, for the check that users grant no more than they hold. Pure
-// values, compiled once from the objects and kept.
+// One RBAC rule, compiled once from a Role or ClusterRole. `covers` compares rules with each other, for the check
+// against privilege escalation. No I/O.
 import API
 import Objects
 
@@ -64,7 +64,7 @@ extension PolicyRule {
         wanted.flatMap(\.atoms).filter { atom in !owned.contains { $0.covers(atom) } }
     }
 
-    /// The most single permissions into which one rule is split; a rule with more is compared as a whole.
+    /// The maximum number of single permissions into which a rule is split; a rule with more is compared as a whole.
     static let atomsMax = 10_000
 
     private var isHuge: Bool {
@@ -107,7 +107,7 @@ extension PolicyRule {
         return isCovered && (names.isEmpty || (!atom.names.isEmpty && atom.names.allSatisfy(names.contains)))
     }
 
-    /// Single permissions on one resource, put together again.
+    /// Merges single permissions on the same resource back into one rule.
     static func compact(_ atoms: [PolicyRule]) -> [PolicyRule] {
         var compacted: [PolicyRule] = []
         var places: [[String]: Int] = [:]
@@ -128,7 +128,7 @@ extension PolicyRule {
         return compacted
     }
 
-    /// `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`
+    /// The rule as Kubernetes' messages show it: `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`.
     var description: String {
         let parts = [
             ("APIGroups", groups), ("Resources", resources), ("NonResourceURLs", urls), ("ResourceNames", names),

@@ -68,7 +68,7 @@ package final class AdmissionRegistry: Sendable {
         all = Self.joined(order)
     }
 
-    /// Sorted by name; policies without a binding are left out.
+    /// Combines the compiled webhooks and policies, sorted by name. Policies without a binding are left out.
     private static func joined(_ objects: [Compiled]) -> Choice {
         var all = Choice()
         var mutating: [String: [PolicyBinding]] = [:]
@@ -94,7 +94,7 @@ package final class AdmissionRegistry: Sendable {
         return all
     }
 
-    /// nil: no webhook and no policy can match the request.
+    /// The webhooks and policies that can match the request; nil if there are none.
     package func choice(_ request: RequestShape, _ schema: SchemaTable) -> Choice? {
         if all.isEmpty || request.resource.group == KindTable.admissionGroup { return nil }
         let choice = known.withLock { known -> Choice in

@@ -1,5 +1,5 @@
-// The webhooks and policies of one request. A value without I/O, made again in each round of planning; it stops at the
-// first missing answer (`Consultation`).
+// Runs the admission webhooks and policies of one request. It does no I/O: it stops at the first webhook whose response
+// is missing, and is created again for the next planning round (see `Consultation`).
 import API
 import Kinds
 
@@ -44,7 +44,7 @@ package struct DynamicAdmission: Sendable {
 private struct Reinvocation: Sendable {
     /// The object after the last of them.
     var output: JSON?
-    /// Those that run again if another one changes the object.
+    /// The webhooks or policies that run again if another one changes the object.
     private var candidates: Set<String> = []
     private var due: Set<String> = []
 

@@ -1,6 +1,6 @@
-// The choice of admission plugins by `--enable-admission-plugins` and `--disable-admission-plugins`. Names are
-// kube-apiserver's. A plugin that is not known, or cannot be switched, is an error: nobody should believe in a rule that
-// is not applied. Pure.
+// Parses `--enable-admission-plugins` and `--disable-admission-plugins`, with kube-apiserver's plugin names. An unknown
+// plugin, or one that cannot be switched, is an error, so that an operator never relies on a plugin that does not run.
+// No I/O.
 import API
 
 package struct PluginChoice: Sendable, Equatable {
@@ -11,7 +11,7 @@ package struct PluginChoice: Sendable, Equatable {
         case podNodeSelector = "PodNodeSelector"
     }
 
-    /// On unless disabled.
+    /// The plugins that are enabled by default.
     package enum Standard: String, Sendable, CaseIterable {
         case defaultIngressClass = "DefaultIngressClass"
         case defaultStorageClass = "DefaultStorageClass"
@@ -22,7 +22,7 @@ package struct PluginChoice: Sendable, Equatable {
         case storageObjectInUseProtection = "StorageObjectInUseProtection"
     }
 
-    /// Always on: other parts of the cluster depend on them.
+    /// The plugins that cannot be disabled, because other parts of the cluster depend on them.
     private static let fixed: Set<String> = [
         "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "MutatingAdmissionPolicy",
         "MutatingAdmissionWebhook", "NamespaceExists", "NamespaceLifecycle", "NodeRestriction",

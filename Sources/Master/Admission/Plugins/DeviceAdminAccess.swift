@@ -1,5 +1,5 @@
-// Claims with admin access get devices that others use. Only namespaces with a label, which their users cannot set, may
-// contain such claims.
+// Admission for ResourceClaims with `adminAccess`, which grants access to devices that other pods are using. Such
+// claims are allowed only in namespaces with the admin-access label, which ordinary users cannot set.
 import API
 import Objects
 
@@ -21,7 +21,7 @@ struct DeviceAdminAccess: AdmissionPlugin {
         throw Status.invalid(GroupVersionKind("resource.k8s.io", "v1", kind), write.objectName, issues.list)
     }
 
-    /// Where the write asks for admin access for the first time; specs never change.
+    /// The path of the field in which the write first asks for admin access, if any. Specs never change.
     private static func place(_ write: WriteRequest) -> FieldPath? {
         if write.attributes.subresource == "status" {
             func results(_ object: JSON?) -> [JSON] {

@@ -1,4 +1,5 @@
-// `priorityClassName` becomes a number; without one the global default, or zero.
+// The admission plugin Priority: resolves a pod's `priorityClassName` to its numeric priority. A pod without a class
+// gets the global default, or zero.
 import API
 import Kinds
 import Objects
@@ -46,7 +47,7 @@ struct PodPriority: AdmissionPlugin {
             .min { ($0["value"]?.int ?? 0) < ($1["value"]?.int ?? 0) }
     }
 
-    /// Only one class may be the default.
+    /// Rejects a second default PriorityClass.
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.attributes.group == "scheduling.k8s.io", write.attributes.resource == "priorityclasses",
             write.operation != .delete,

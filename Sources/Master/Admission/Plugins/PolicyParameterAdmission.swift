@@ -1,5 +1,5 @@
-// Authors of admission policies and bindings must be allowed to read the parameters that they name: expressions could
-// else show them objects that they may not see.
+// Requires the author of an admission policy or binding to have read access to its parameter objects. Otherwise
+// expressions could reveal objects that the author may not see.
 import API
 import Access
 import Kinds
@@ -58,7 +58,8 @@ struct PolicyParameterAdmission: AdmissionPlugin {
         throw refusal(write, "spec.paramRef", text)
     }
 
-    /// Where the kind is not known the author must be allowed to read everything.
+    /// The request that the author must be allowed to make for the parameters. If their kind is unknown, it covers all
+    /// resources.
     private func request(
         _ write: WriteRequest, _ verb: String, _ kind: JSON?, _ reader: any ObjectReader
     ) -> RequestAttributes {
@@ -68,7 +69,7 @@ struct PolicyParameterAdmission: AdmissionPlugin {
             version: wanted?.version ?? "*", resource: wanted.flatMap(reader.resource)?.resource ?? "*")
     }
 
-    /// As upstream prints a user.
+    /// Formats a user as kube-apiserver does.
     private static func shown(_ user: UserInfo) -> String {
         let extra = user.extra.sorted { $0.key < $1.key }.map { "\($0.key):[\($0.value.joined(separator: " "))]" }
         let groups = user.groups.joined(separator: " ")

@@ -1,5 +1,5 @@
-// The controls of the baseline level: they prevent known ways from a pod to its host. In the order of upstream's
-// answers.
+// The checks of the Pod Security level `baseline`, which prevents known privilege escalations. They are listed in the
+// order of Kubernetes' messages.
 import API
 import Kinds
 import Objects
@@ -188,7 +188,7 @@ extension PodSecurityStandards {
             detail: "\(setters) set forbidden securityContext.seLinuxOptions: \(what.joined(separator: "; "))")
     }
 
-    /// Before 1.19 annotations named the profiles.
+    /// Checks the annotations that named seccomp profiles before Kubernetes 1.19.
     private static func seccompAnnotations(_ pod: SecuredPod) -> PodSecurityViolation? {
         let keys =
             [PodAnnotationValidation.seccompPod]

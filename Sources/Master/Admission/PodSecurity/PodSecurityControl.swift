@@ -1,12 +1,12 @@
-// One control of the Pod Security Standards (https://kubernetes.io/docs/concepts/security/pod-security-standards), and
-// the judgement of a pod by all that a level has. Controls are values: they get a pod and return why it falls short, in
-// upstream's words. Pure.
+// Defines a control (one check) of the Pod Security Standards, and evaluates a pod against all controls of a level. A
+// control takes a pod and returns its violation, with Kubernetes' message. No I/O. See
+// https://kubernetes.io/docs/concepts/security/pod-security-standards.
 import API
 import Access
 import Kinds
 import Objects
 
-/// Why a pod falls short of one control.
+/// A pod's violation of one control.
 package struct PodSecurityViolation: Sendable, Hashable {
     package var reason: String
     package var detail: String
@@ -16,7 +16,7 @@ package struct PodSecurityViolation: Sendable, Hashable {
 package struct SecuredPod: Sendable {
     let annotations: [String: String]
     let spec: JSON
-    /// Init containers first, ephemeral ones last.
+    /// All containers: init containers first, ephemeral ones last.
     let containers: [JSON]
 
     package init(_ pod: JSON) {
@@ -27,7 +27,7 @@ package struct SecuredPod: Sendable {
 
     var context: JSON? { spec["securityContext"] }
     var isWindows: Bool { spec["os", "name"] == "windows" }
-    /// Such a pod has user IDs of its own: its root has no rights on the host.
+    /// Whether the pod has its own user namespace, so that its root has no rights on the host.
     var hasOwnUsers: Bool { spec["hostUsers"] == false }
 
     func names(where isBad: (JSON) -> Bool) -> [String] { containers.filter(isBad).map { $0[text: "name"] } }
@@ -45,7 +45,7 @@ struct PodSecurityControl: Sendable {
     var name: String
     /// The baseline control that this one is a stricter form of.
     var replaces: String?
-    /// Oldest first.
+    /// The versions of the check, oldest first.
     var versions: [Version]
 
     /// The check as of a release; nil before the control existed.
@@ -58,7 +58,7 @@ package enum PodSecurityStandards {
     private static let minorMax =
         (baseline + restricted).flatMap(\.versions).map(\.minor).max() ?? 0
 
-    /// Why a pod falls short, in upstream's order; empty when it is good.
+    /// The pod's violations, in Kubernetes' order; empty if it complies.
     package static func violations(of pod: SecuredPod, by demand: PodSecurityDemand) -> [PodSecurityViolation] {
         var minor = minorMax
         if case .release(let wanted) = demand.version { minor = min(wanted, minorMax) }
@@ -74,7 +74,7 @@ package enum PodSecurityStandards {
         return controls.compactMap { $0.check(asOf: minor)?(pod) }
     }
 
-    /// `privileged (container "c" must not ...), hostPort (...)`
+    /// Formats violations: `privileged (container "c" must not ...), hostPort (...)`.
     static func text(_ violations: [PodSecurityViolation]) -> String {
         violations.map { $0.detail.isEmpty ? $0.reason : "\($0.reason) (\($0.detail))" }.joined(separator: ", ")
     }
@@ -86,7 +86,7 @@ enum PodSecurityText {
         names.map { "\"\($0)\"" }.joined(separator: ", ")
     }
 
-    /// `container "a"`, `containers "a", "b"`
+    /// Formats container names: `container "a"` or `containers "a", "b"`.
     static func containers(_ names: [String]) -> String {
         "\(names.count == 1 ? "container" : "containers") \(quoted(names))"
     }

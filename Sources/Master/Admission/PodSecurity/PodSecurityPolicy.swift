@@ -1,6 +1,5 @@
-// The demands of a namespace on its pods: a level of the Pod Security Standards and their version, for each of three
-// modes. They come from the labels of the namespace, and where it has none, from the server's configuration. Pure
-// values.
+// A namespace's Pod Security policy: a level and a version for each of the modes enforce, audit and warn. The values
+// come from the namespace's labels, or else from the server's configuration. No I/O.
 import API
 import Kinds
 import Objects
@@ -19,7 +18,7 @@ package enum PodSecurityVersion: Sendable, Hashable, CustomStringConvertible {
     /// `v1.<minor>`
     case release(minor: Int)
 
-    /// `latest` or `v1.25`; nil for everything else.
+    /// Parses `latest` or a version such as `v1.25`; nil for anything else.
     package init?(_ text: String) {
         if text == "latest" {
             self = .latest
@@ -40,7 +39,7 @@ package enum PodSecurityVersion: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// The demand of one mode: `restricted:latest`.
+/// The level and version of one mode, such as `restricted:latest`.
 package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
     package var level: PodSecurityLevel = .privileged
     package var version: PodSecurityVersion = .latest
@@ -53,21 +52,21 @@ package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
     package var description: String { "\(level.rawValue):\(version)" }
 }
 
-/// The demands of a namespace in each mode.
+/// The level and version of each mode in a namespace.
 package struct PodSecurityPolicy: Sendable, Hashable {
-    /// Pods that fall short are refused.
+    /// The standard whose violations are rejected.
     package var enforce = PodSecurityDemand()
-    /// Pods that violate it are recorded in the audit log and counted.
+    /// The standard whose violations are recorded in the audit log and counted.
     package var audit = PodSecurityDemand()
-    /// The authors of pods that fall short are warned.
+    /// The standard whose violations cause a warning.
     package var warn = PodSecurityDemand()
 
     package init() {}
 
     static let labelPrefix = "pod-security.kubernetes.io/"
 
-    /// Reads the labels of a namespace over `defaults`. An unreadable level enforces the strictest one, and audits and
-    /// warns of nothing; an unreadable version is the newest.
+    /// Reads a namespace's labels, falling back on `defaults`. An invalid level means `restricted` for enforcing, and
+    /// `privileged` for audit and warnings. An invalid version means the latest.
     package init(labels: [String: String], defaults: PodSecurityPolicy, problems: inout [FieldError]) {
         self = defaults
         var issues = Issues()

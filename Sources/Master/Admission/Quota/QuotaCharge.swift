@@ -1,9 +1,9 @@
-// The usage that a write adds to the quotas of its namespace, and the check whether they allow it. Pure: it changes a
-// quota's tree, and the ledger writes it.
+// Computes the usage that a write adds to its namespace's ResourceQuotas, and checks it against their limits. It only
+// modifies the quota object in memory; `QuotaLedger` writes it.
 import API
 import Objects
 
-/// A decided write, as quotas see it.
+/// A planned write, as quotas see it.
 package struct QuotaCharge: Sendable {
     let resource: GroupVersionResource
     package let namespace: String
@@ -13,7 +13,7 @@ package struct QuotaCharge: Sendable {
     private let now: Double
     private let refuse: @Sendable (String) -> StatusError
 
-    /// Nil for writes that no quota counts: deletions, objects of the cluster, most updates.
+    /// The charge for a write; nil if no quota counts it: deletions, cluster-scoped objects and most updates.
     package init?(_ write: WriteRequest) {
         let request = write.attributes
         guard !request.namespace.isEmpty, Self.isCounted(write) else { return nil }
@@ -41,7 +41,7 @@ package struct QuotaCharge: Sendable {
         }
     }
 
-    /// The quota after this write; nil when the write does not concern it. Refuses what exceeds it.
+    /// The quota after this write; nil if the write does not affect it. Throws if the write exceeds it.
     func applied(to quota: JSON) throws(StatusError) -> JSON? {
         let scopes = QuotaScopes(quota["spec"])
         let names = (quota["status", "hard"]?.sortedMembers ?? []).map(\.key).filter {
@@ -86,7 +86,7 @@ package struct QuotaCharge: Sendable {
         "cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"
     ]
 
-    /// When a quota limits processor or memory, each container of a pod must state its requests or limits of them.
+    /// When a quota limits CPU or memory, each container of a pod must state its requests or limits of them.
     private func constrain(_ names: [String], _ quota: JSON) throws(StatusError) {
         let spec = object["spec"] ?? [:]
         let isWhole = ["requests", "limits"].contains { spec["resources", $0]?.object?.isEmpty == false }

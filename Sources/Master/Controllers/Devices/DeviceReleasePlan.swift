@@ -1,5 +1,5 @@
-// Takes pods that have ended out of the claims for devices that they used. A claim that nobody uses gives its devices
-// back, and one that was made for a pod is deleted with it. Pure.
+// Removes finished pods from the reservations of their ResourceClaims. An unused claim is deallocated, and a claim that
+// was generated for a pod is deleted. No I/O.
 
 import API
 
@@ -16,7 +16,7 @@ package enum DeviceReleasePlan {
             let name = user["name"]?.string ?? ""
             let uid = user["uid"]?.string ?? ""
             if let pod = pods[name], pod.uid == uid { return !pod.needsNoDevices }
-            // The cache may not show a new pod yet, or still its predecessor of the same name.
+            // The cache may not have a new pod yet, or may still have an older pod of the same name.
             changes.append(.require(.missing(.pods, Target(namespace: claim.namespace, name: name, uid: uid))))
             return false
         }

@@ -1,32 +1,34 @@
-// The garbage collector's shell: metadata of everything that is served flows into the graph on every master; while
-// this master leads, each touched object is judged and the verdict carried out. The graph alone never decides a
-// deletion: the object and its missing owners are read from the API server first, and the deletion holds only for the
-// version read.
+// The garbage collector. Every master feeds the metadata of all objects into an `OwnerGraph`; the leading master
+// evaluates each changed object and acts on the result. The graph may be stale, so before a deletion the collector
+// reads the object and its missing owners from the API server, and deletes only the version that it read.
 
 import API
 
-/// Deletes what has lost its owners; finishes foreground and orphan deletions.
+/// Deletes objects whose owners are gone, and completes foreground and orphan deletions.
 package final class GarbageCollector: Sendable {
     private let sources: OwnershipSources
     private let graph: Shared<OwnerGraph>
-    private let enqueue: Shared<(@Sendable (String) -> Void)?>
-    private let gone: Shared<(@Sendable (OwnedObject) -> Void)?>
+    private let handlers: Shared<Handlers>
+
+    /// The closures stand in a struct. Swift wraps a closure that is itself the value of a lock once more at each access,
+    /// so that every change of an object would make the next one slower.
+    private struct Handlers {
+        var enqueue: @Sendable (String) -> Void = { _ in }
+        var gone: @Sendable (OwnedObject) -> Void = { _ in }
+    }
 
     package init(_ client: any ObjectClient, _ served: ServedResources) {
-        let graph = Shared(OwnerGraph())
-        let enqueue = Shared<(@Sendable (String) -> Void)?>(nil)
-        self.graph = graph
-        self.enqueue = enqueue
-        let gone = Shared<(@Sendable (OwnedObject) -> Void)?>(nil)
-        self.gone = gone
+        let (graph, handlers) = (Shared(OwnerGraph()), Shared(Handlers()))
+        (self.graph, self.handlers) = (graph, handlers)
         sources = OwnershipSources(client, served) { change in
-            if case .deleted(_, let object) = change { gone.withLock { $0 }?(object) }
-            Self.apply(change, graph, enqueue)
+            let current = handlers.withLock { $0 }
+            if case .deleted(_, let object) = change { current.gone(object) }
+            for uid in Self.apply(change, graph) { current.enqueue(uid) }
         }
     }
 
     func start(enqueue: @escaping @Sendable (String) -> Void) {
-        self.enqueue.withLock { $0 = enqueue }
+        handlers.withLock { $0.enqueue = enqueue }
         // Until now the kind was not served, and owners of it counted as present.
         sources.start { [graph] served in
             for uid in graph.withLock({ $0.dependents(ofKind: served.kind) }) { enqueue(uid) }
@@ -34,7 +36,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Calls the handler for each object that is deleted.
-    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { gone.withLock { $0 = handler } }
+    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { handlers.withLock { $0.gone = handler } }
 
     func stop() { sources.stop() }
 
@@ -45,11 +47,9 @@ package final class GarbageCollector: Sendable {
         sources.all.flatMap { $0.informer.all.filter { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
     }
 
-    private static func apply(
-        _ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>,
-        _ enqueue: Shared<(@Sendable (String) -> Void)?>
-    ) {
-        let touched = graph.withLock { graph in
+    /// Returns the uids of the objects to look at.
+    private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>) -> [String] {
+        graph.withLock { graph in
             switch change {
             case .added(_, let object): graph.set(object)
             case .updated(_, let old, let new):
@@ -57,8 +57,6 @@ package final class GarbageCollector: Sendable {
             case .deleted(_, let object): graph.remove(object.target.uid)
             }
         }
-        guard !touched.isEmpty, let enqueue = enqueue.withLock({ $0 }) else { return }
-        for uid in touched { enqueue(uid) }
     }
 
     func work(_ uid: String, _ leader: ActingLeader) async -> Performed {
@@ -68,7 +66,7 @@ package final class GarbageCollector: Sendable {
             if object.isForeground { return await finishForeground(object, leader) }
             return Performed()
         }
-        // Most objects have a living owner. The graph's word is enough for these, since nothing is deleted.
+        // Most objects have a live owner. The cached graph is enough for them, because nothing is deleted.
         if graph.withLock({ $0.verdict(object) }) == .keep { return Performed() }
         do throws(StatusError) {
             let tree = try await leader.client.get(
@@ -80,7 +78,7 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// `object`: as the API server has just shown it.
+    /// Evaluates an object as freshly read from the API server.
     private func judge(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         var answers: OwnerAnswers = [:]
         while true {
@@ -101,8 +99,8 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// nil when the API server does not answer; an owner of a kind that is not served counts as present, so that
-    /// nothing is lost.
+    /// Whether an owner exists; nil if the API server does not respond. An owner of an unserved kind counts as
+    /// existing, so that nothing is deleted wrongly.
     private func exists(_ owner: OwnedObject.Reference, for object: OwnedObject, _ leader: ActingLeader) async -> Bool?
     {
         let kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
@@ -203,7 +201,7 @@ package final class GarbageCollector: Sendable {
         await rewrite("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
     }
 
-    /// Patches under way at once for one owner.
+    /// Patches in flight at once for one owner.
     private static let patchesMax = 16
     /// Attempts after conflicts: other controllers change an object that has just started several times a second.
     private static let attemptsMax = 8

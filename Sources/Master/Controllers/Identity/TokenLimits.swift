@@ -1,5 +1,5 @@
-// The limits of a bootstrap token beside its time: one name, or a number of machines. The token's Secret has the
-// limits in members of their own, which other readers of bootstrap tokens ignore. Pure.
+// Optional limits of a bootstrap token: a single node name, or a number of uses. They are stored as extra keys in the
+// token's Secret, which other tools ignore. No I/O.
 
 import API
 
@@ -43,7 +43,7 @@ package struct TokenLimits: Sendable, Hashable {
         return [node.map { "node \($0)" }, left].compactMap(\.self).joined(separator: ", ")
     }
 
-    /// Why a request for a node's certificate is refused. One that has used the token already may go on.
+    /// Why a request for a node's certificate is refused. One that has used the token already may continue.
     package func refusal(of request: String, for name: String) -> String? {
         if let node, node != name { return "the token is for the node \(node), and this machine's name is \(name)" }
         guard let uses, users.count >= uses, !users.contains(request) else { return nil }

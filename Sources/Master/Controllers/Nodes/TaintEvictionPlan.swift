@@ -1,5 +1,5 @@
-// Evicts pods from nodes with NoExecute taints, when they do not tolerate them or no longer. Deadlines count from the
-// time at which the taint was set, so that a new leader goes on where the old one stopped. Pure.
+// Evicts pods from a node with a NoExecute taint that they do not tolerate, or whose toleration has expired. Deadlines
+// count from when the taint was added, so a leader change does not reset them. No I/O.
 
 import API
 
@@ -17,8 +17,11 @@ package struct TaintMemory: Sendable {
     /// The changes for the pods of the node.
     package mutating func changes(_ node: NodeView, _ pods: [PodView], now: Int64) -> [[Change]] {
         let taints = node.taints.filter { $0.taint.effect == "NoExecute" }
-        seen = Dictionary(
-            taints.map { ($0.taint, $0.since ?? seen[$0.taint] ?? now) }, uniquingKeysWith: { min($0, $1) })
+        // A time in the future comes from a clock that was ahead; the taint then counts from its first sight.
+        let times = taints.map { timed in
+            (timed.taint, timed.since.flatMap { $0 <= now ? $0 : nil } ?? min(seen[timed.taint] ?? now, now))
+        }
+        seen = Dictionary(times, uniquingKeysWith: { min($0, $1) })
         var changes: [[Change]] = []
         var deadlines: [String: Int64] = [:]
         for pod in pods where pod.isActive {
@@ -39,15 +42,19 @@ package struct TaintMemory: Sendable {
 }
 
 enum TaintEvictionPlan {
-    /// nil: the pod may stay for ever. `taints`: since when each is there.
+    /// A pod that arrived further in the future was bound by a master with a wrong clock.
+    private static let skewMax: Int64 = 60_000
+
+    /// nil: the pod may stay forever. `taints`: since when each is there.
     static func deadline(of pod: PodView, _ taints: [Taint: Int64], now: Int64) -> Int64? {
         var earliest: Int64?
         for (taint, since) in taints {
             // The first toleration that fits counts.
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
             guard let seconds = pod.tolerationSeconds[i] else { continue }
-            // A pod that came after the taint gets its whole time.
-            let deadline = max(since, pod.placedAt) &+ min(max(0, seconds), 1 << 40) &* 1000
+            // For a pod that arrived after the taint, the toleration counts from its arrival.
+            let arrival = pod.placedAt <= now &+ skewMax ? pod.placedAt : since
+            let deadline = max(since, arrival) &+ min(max(0, seconds), 1 << 40) &* 1000
             earliest = min(earliest ?? deadline, deadline)
         }
         return earliest

@@ -1,4 +1,4 @@
-// The work of a controller's queue, for metrics.
+// Counters and histograms of a controller's work queue, for metrics.
 
 package struct QueueFigures: Sendable {
     /// Upper bounds of waiting times in seconds, as upstream's.
@@ -12,11 +12,6 @@ package struct QueueFigures: Sendable {
     package private(set) var waitedSeconds = 0.0
 
     package init() {}
-
-    private static let start = ContinuousClock.now
-
-    /// Nanoseconds since some time.
-    static func now() -> Int64 { Int64((ContinuousClock.now - start) / .nanoseconds(1)) }
 
     mutating func waited(_ nanoseconds: Int64) {
         let seconds = Double(nanoseconds) / 1e9

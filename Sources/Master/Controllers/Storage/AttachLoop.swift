@@ -1,4 +1,4 @@
-// The loop that attaches volumes of CSI drivers to nodes, and the changes that enqueue a volume's name.
+// The attach/detach controller for CSI volumes: its loop, and the object changes that enqueue a volume.
 
 import API
 
@@ -28,7 +28,7 @@ struct AttachLoop: ControllerArea {
         if attachments.isEmpty && pods.isEmpty { return Performed() }
         var nodes: [String: JSON] = [:]
         for name in AttachWorld.places(pods, attachments).sorted() {
-            // The node's two lists must be the newest: a write by an old one would fail.
+            // The Node must be current, because an update based on a stale version would fail.
             do throws(StatusError) {
                 nodes[name] = try await leader.client.get(.nodes, namespace: nil, name: name)
             } catch {
@@ -65,18 +65,24 @@ struct AttachLoop: ControllerArea {
                 volumes.enqueue(volume.name)
             }
         }
-        caches.nodes.onChange { [volumes] key, old, new in
-            guard old == nil || new == nil else { return }
+        caches.nodes.onChange { [self] key, old, new in
+            guard old?.uid != new?.uid else { return }
+            // Pods of a missing Node get no attachment; they need one when the Node is registered again.
+            for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }
             for attachment in shelves.attachments.all where attachment["spec", "nodeName"]?.string == key {
                 if let name = attachment["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
             }
         }
         caches.pods.onChange { [self] _, old, new in
             guard let pod = new ?? old, !pod.claims.all.isEmpty else { return }
-            // Only the pod's place and end matter here.
+            // Only the pod's node and its termination matter here.
             if let old, let new, old.nodeName == new.nodeName, old.isFinished == new.isFinished { return }
-            for name in pod.claims.all { enqueue(shelves.claims.get("\(pod.namespace)/\(name)")) }
+            enqueueVolumes(of: pod)
         }
+    }
+
+    private func enqueueVolumes(of pod: PodView) {
+        for name in pod.claims.all { enqueue(caches.storage.claims.get("\(pod.namespace)/\(name)")) }
     }
 
     private func enqueue(_ claim: JSON?) {

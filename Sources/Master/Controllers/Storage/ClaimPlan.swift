@@ -1,6 +1,6 @@
-// Binds claims to volumes: to one that is reserved for the claim, else to the best free one, else to one that is made
-// for it. Both sides are written in an order that can be taken up again at any point: the volume first, the claim
-// last. Pure.
+// Binds a PersistentVolumeClaim to a volume: one that is reserved for it, else the best free one, else a newly
+// provisioned one. The volume is written first and the claim last, so an interrupted binding can always be resumed. No
+// I/O.
 
 import API
 
@@ -14,6 +14,8 @@ struct ClaimWorld {
     /// Volumes of the claim's class.
     var candidates: [JSON]
     var storageClass: JSON?
+    /// The name of the cluster's default class.
+    var defaultClass: String?
     /// The node that the scheduler chose for the claim's first pod.
     var node: NodeView?
     /// Nodes that could hold a volume that is not bound to a pod yet.
@@ -43,6 +45,12 @@ enum ClaimPlan {
             return pending(claim) + [.event(claim, "WaitForFirstConsumer", text)]
         }
         if let volume = VolumeMatch.best(for: claim, world.candidates, on: world.node) { return bind(volume, claim) }
+        if !claim.namesStorageClass, let name = world.defaultClass {
+            // The claim is older than the default class (KEP-3333).
+            var changed = claim
+            changed["spec", "storageClassName"] = .string(name)
+            return [.update(.persistentVolumeClaims, changed)]
+        }
         return pending(claim) + ClaimProvision.changes(world)
     }
 
@@ -54,8 +62,8 @@ enum ClaimPlan {
     private static func named(_ world: ClaimWorld) -> [Change] {
         let claim = world.claim
         guard let volume = world.named else { return pending(claim) + [.again(milliseconds: 15_000)] }
-        // Claim and volume that name each other belong together, also with different classes: a claim without a class
-        // got the default one.
+        // A claim and a volume that name each other are bound even if their classes differ, because a claim without a
+        // class got the default one.
         if VolumeMatch.isReserved(volume, for: claim) { return bind(volume, claim) }
         if volume["spec", "claimRef"] == nil {
             guard let problem = VolumeMatch.problem(volume, claim) else { return bind(volume, claim) }
@@ -65,7 +73,7 @@ enum ClaimPlan {
         return pending(claim) + [.event(claim, warning: true, "FailedBinding", text)]
     }
 
-    /// A claim that had a volume keeps it or has lost it.
+    /// A claim that was bound either keeps its volume or becomes Lost.
     private static func bound(_ world: ClaimWorld) -> [Change] {
         let claim = world.claim
         if claim["spec", "volumeName"]?.string?.isEmpty ?? true {

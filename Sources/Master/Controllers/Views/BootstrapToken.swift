@@ -1,4 +1,4 @@
-// Bootstrap tokens, as the controllers keep them.
+// The controllers' cached view of a bootstrap token Secret.
 import API
 
 /// A bootstrap token and its expiration.
@@ -9,7 +9,7 @@ package struct BootstrapToken: Sendable, Hashable {
 
     package init(_ secret: JSON) {
         target = Target(secret)
-        // An expiration that cannot be parsed counts as past, as upstream decides.
+        // An expiration that cannot be parsed counts as past, as Kubernetes decides.
         expiration = secret["data", "expiration"]?.string.map { Self.time($0) ?? 0 }
     }
 

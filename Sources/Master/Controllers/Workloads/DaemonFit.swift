@@ -1,4 +1,4 @@
-// Which nodes a daemon set's template fits. The template is read once for all nodes.
+// Decides which nodes should run a DaemonSet's pod. The pod template is parsed once for all nodes.
 
 import API
 
@@ -17,7 +17,7 @@ struct DaemonFit {
         tolerations = Self.tolerations(spec).map(Toleration.init)
     }
 
-    /// Whether a pod should run on the node, and whether one that runs there may go on.
+    /// Whether a pod should run on the node, and whether one that runs there may continue.
     func judge(_ node: NodeView) -> (runs: Bool, stays: Bool) {
         guard nodeName.isEmpty || nodeName == node.name,
             nodeSelector.allSatisfy({ node.labels[$0.key] == $0.value }),

@@ -1,6 +1,6 @@
-// ReplicaSets and ReplicationControllers: keep as many pods as asked for. Adoption and release of pods by label,
-// creation and deletion, status. Both kinds are one plan; they differ in names and in how the selector is written.
-// Pure: the object, the pods of its namespace and the time in, changes out.
+// The controller logic of ReplicaSets and ReplicationControllers: adopts and releases pods by label, creates and
+// deletes pods to match `replicas`, and writes the status. The two kinds differ only in names and selector syntax. No
+// I/O: the time is an argument.
 
 import API
 
@@ -138,7 +138,7 @@ struct Claim {
         return (adoptions.isEmpty ? [] : [Self.confirmation(of: owner, resource)]) + adoptions + releases
     }
 
-    /// An owner that is already deleted must not adopt: the garbage collector would delete the adopted with it.
+    /// An owner that is being deleted must not adopt, or the garbage collector would delete the adopted pods with it.
     static func confirmation(of owner: JSON, _ resource: GroupVersionResource) -> Change {
         .require(.alive(resource, Target(owner)))
     }
@@ -168,7 +168,8 @@ enum PodTemplate {
 
 /// Which pods go first when there are too many.
 enum DeletionOrder {
-    /// `related`: the pods of all sets of the same owner; of pods that share a node with many of these, one goes early.
+    /// Sorts pods for deletion. `related` are the pods of all sets with the same owner; a pod that shares its node with
+    /// many of them is deleted earlier.
     static func sorted(_ pods: [PodView], related: [PodView], now: Int64) -> [PodView] {
         let perNode = Dictionary(related.filter { $0.isActive }.map { ($0.nodeName, Int64(1)) }, uniquingKeysWith: +)
         func rank(_ pod: PodView) -> [Int64] {

@@ -1,15 +1,16 @@
-// The expressions of policies and webhooks: the variables that they may read, and their evaluation within a budget.
-// Messages are upstream's, since clients see them in refusals.
+// The CEL expressions of admission policies and webhooks: their variables, and their evaluation within a cost budget.
+// Error messages match Kubernetes', because clients see them.
 import API
 import CEL
 
-/// The variables of admission by name.
+/// The CEL variables and result types of admission expressions.
 package enum AdmissionVariables {
-    /// The results of the expressions of mutating policies.
+    /// The result type of a mutating policy's `jsonPatch` expression.
     package static let patch = CELType.list(.object("JSONPatch"))
+    /// The result type of a mutating policy's `applyConfiguration` expression.
     package static let configuration = CELType.object("Object")
 
-    /// For the expressions of one policy or webhook. `params` exists when a policy has a `paramKind`.
+    /// The environment for the expressions of one policy or webhook. `params` exists when a policy has a `paramKind`.
     package static func environment(hasParams: Bool, hasAuthorizer: Bool = true) -> CELEnvironment {
         var environment = CELEnvironment.kubernetes.declaring("object", .dynamic).declaring("oldObject", .dynamic)
             .declaring("namespaceObject", .namespace).declaring("request", .admissionRequest)
@@ -36,7 +37,7 @@ package struct AdmissionExpression: Sendable {
         }
     }
 
-    /// The result, or upstream's message about the failure. Throws when the budget is used up.
+    /// The result, or Kubernetes' message about the failure. Throws when the budget is used up.
     package func evaluate(
         _ bindings: [String: CELBinding], _ budget: inout UInt64
     ) throws(OutOfBudget) -> Result<CELValue, EvaluationError> {
@@ -65,7 +66,7 @@ package struct OutOfBudget: Error, Sendable {
         "validation failed due to running out of cost budget, no further validation rules will be run"
 }
 
-/// `matchConditions`: all must be true.
+/// The `matchConditions` of a webhook or policy, which must all be true.
 package struct MatchConditions: Sendable {
     package enum Outcome: Sendable, Equatable {
         case match, noMatch
@@ -106,7 +107,7 @@ package struct MatchConditions: Sendable {
 }
 
 extension String {
-    /// Without white space at both ends.
+    /// The string without white space at both ends.
     package var trimmedSpace: String {
         var text = self[...]
         while text.first?.isWhitespace == true { text.removeFirst() }

@@ -1,4 +1,5 @@
-// Checks of what webhook configurations and admission policies share: rules, selectors, match conditions.
+// Validation of the fields that webhook configurations and admission policies share: rules, selectors and match
+// conditions.
 import API
 import CEL
 import Objects
@@ -71,7 +72,7 @@ enum AdmissionRuleValidation {
         }
     }
 
-    /// `matchConstraints` or `matchResources`.
+    /// Checks `matchConstraints` or `matchResources`.
     static func match(_ match: JSON, at path: FieldPath, _ issues: inout Issues) {
         if !match.has("matchPolicy") { issues.required(path["matchPolicy"]) }
         issues.oneOf(path["matchPolicy"], match["matchPolicy"], matchPolicies)
@@ -93,7 +94,7 @@ enum AdmissionRuleValidation {
         self.rule(rule, at: path, &issues)
     }
 
-    /// `matchConditions`.
+    /// Checks `matchConditions`.
     static func conditions(
         _ conditions: [JSON], hasParams: Bool, at path: FieldPath, _ issues: inout Issues
     ) {
@@ -127,7 +128,7 @@ enum AdmissionRuleValidation {
         }
     }
 
-    /// Names with this end belong to files on the masters.
+    /// Warns about names with a suffix that is reserved for file-based configuration.
     static func warnings(_ object: JSON) -> [String] {
         let end = ".static.k8s.io"
         guard object.name.hasSuffix(end) else { return [] }

@@ -1,4 +1,4 @@
-// A job's policies: which failures count, which successes are enough, when an ending pod is replaced.
+// Validation of a Job's pod failure policy, success policy and pod replacement policy.
 import API
 import Objects
 
@@ -132,7 +132,7 @@ struct JobPolicyValidation {
 enum JobIndexText {
     struct Problem: Error { var message: String }
 
-    /// How many indexes a text names, or what is wrong with it.
+    /// The number of indexes in a text such as `1,3-5`, or its error.
     static func count(_ text: String, below completions: Int64) -> Result<Int64, Problem> {
         var total: Int64 = 0
         var last: Int64?
@@ -176,7 +176,7 @@ enum JobIndexText {
 }
 
 extension Issues {
-    /// Without the value, which is too large to show.
+    /// Reports an invalid field without its value, which is too large to show.
     mutating func invalidWhole(_ path: FieldPath, _ detail: String) {
         add([
             FieldError(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)

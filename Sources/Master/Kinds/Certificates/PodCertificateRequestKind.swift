@@ -1,5 +1,5 @@
-// PodCertificateRequests: a kubelet asks a signer for a certificate of one of its pods. The request proves that the
-// kubelet has the key; it never changes afterwards, and neither does the signer's answer.
+// Validation of PodCertificateRequests, with which a kubelet asks a signer for a pod's certificate. The request proves
+// that the kubelet has the key. Neither the request nor the signer's response can change afterwards.
 import API
 import NetPKI
 import Objects
@@ -41,7 +41,8 @@ struct PodCertificateRequestKind: StoredKind {
         if bytes > Metadata.annotationBytesMax { issues.tooLong(path, bytesMax: Metadata.annotationBytesMax) }
     }
 
-    /// Either a PKCS#10 request, or a key with a signature of the pod's uid, as older kubelets send it.
+    /// Checks the proof of possession: a PKCS#10 request or, from older kubelets, a key with a signature of the pod's
+    /// uid.
     private func proof(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let fields = ["stubPKCS10Request", "pkixPublicKey", "proofOfPossession"]
         let given = fields.map { Base64.bytes(spec[text: $0]) ?? [] }
@@ -100,12 +101,12 @@ struct PodCertificateRequestKind: StoredKind {
     }
 }
 
-/// A signer's answer: a certificate, a denial or a failure. Checked in upstream's order; the first problem ends the
+/// A signer's answer: a certificate, a denial or a failure. Checked in Kubernetes' order; the first problem ends the
 /// check.
 struct PodCertificateAnswer {
     let new: JSON
     let old: JSON
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     let now: Double
     private static let verdicts = ["Issued", "Denied", "Failed"]
     private static let chain: FieldPath = "status.certificateChain"

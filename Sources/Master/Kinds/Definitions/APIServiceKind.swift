@@ -1,4 +1,4 @@
-// APIServices: which server answers a version of a group. The name is the version and the group.
+// Validation of APIServices, which register the server of an API group version. The name must be `<version>.<group>`.
 import API
 import Objects
 
@@ -10,7 +10,7 @@ struct APIServiceKind: StoredKind {
     var hasStatus: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
 
-    /// One that this API server answers itself is available from the beginning.
+    /// Marks a local APIService, which this API server serves itself, as available from the start.
     func fill(_ write: inout WriteRequest) {
         let service = write.object["spec", "service"]
         guard service == nil || service == .null else { return }

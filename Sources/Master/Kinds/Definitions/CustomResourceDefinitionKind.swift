@@ -1,5 +1,5 @@
-// CustomResourceDefinitions: the fields that the server sets, the fields that may change, and the reasons to refuse a
-// definition. A loop decides later whether the names are free and the definition is served, and writes its conditions.
+// Validation and update rules of CustomResourceDefinitions. A controller later checks the names for conflicts, and
+// writes the conditions that say whether the CRD is served.
 import API
 import Objects
 
@@ -130,7 +130,7 @@ extension CustomResourceDefinitionKind {
 
     private static let approvalAnnotation = "api-approved.kubernetes.io"
 
-    /// Groups of the Kubernetes project need an approval annotation.
+    /// Checks the approval annotation that groups of the Kubernetes project need.
     private static func approval(_ new: JSON, _ old: JSON?, _ issues: inout Issues) {
         let group = new["spec", "group"]?.string ?? ""
         let isProtected = ["k8s.io", "kubernetes.io"].contains { group == $0 || group.hasSuffix(".\($0)") }

@@ -1,4 +1,4 @@
-// Validates the spec of a CustomResourceDefinition, with upstream's messages and field paths. Upstream's internal form
+// Validates the spec of a CustomResourceDefinition, with Kubernetes' messages and field paths. Upstream's internal form
 // moves members that are equal in all versions to the top of the spec, so errors in them name that path.
 import API
 import Objects
@@ -11,7 +11,7 @@ struct DefinitionCheck {
     private let language: any SchemaLanguage
     private let allowsBadBundle: Bool
 
-    /// `old`: before an update.
+    /// `old` is the stored definition, if this is an update.
     init(_ object: JSON, old: JSON? = nil, _ language: any SchemaLanguage) {
         self.object = object
         self.language = language
@@ -75,7 +75,7 @@ struct DefinitionCheck {
         }
     }
 
-    /// The versions as upstream's messages print them.
+    /// The versions as Kubernetes' messages print them.
     private var shownVersions: JSON {
         .array(
             versions.map { version in

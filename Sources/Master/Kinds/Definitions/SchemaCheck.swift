@@ -1,5 +1,5 @@
-// Validates a schema in a definition, apart from its structure: whether its OpenAPI features are supported, its
-// extensions fit together, and its defaults are valid under their own schema. Every place is visited once.
+// Validates a CRD's schema: its OpenAPI features must be supported, its extensions consistent, and its defaults valid.
+// `SchemaStructure` checks that it is structural. Each schema node is visited once.
 import API
 import Objects
 
@@ -24,11 +24,11 @@ struct SchemaCheck {
         return check.issues.list
     }
 
-    /// Restrictions on a place that follow from the schemas above it.
+    /// Restrictions on a schema node that follow from its ancestors.
     private struct Context {
         var isRoot = false
         var isInsideMetadata = false
-        /// The reason why a default is forbidden here; nil: it is allowed.
+        /// The reason why a default is forbidden here; nil if it is allowed.
         var forbidsDefault: String?
     }
 
@@ -203,7 +203,7 @@ extension SchemaCheck {
         "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"
     ]
 
-    /// Checks the texts of validation rules; the expressions are compiled later.
+    /// Checks the string fields of validation rules; the expressions are compiled later.
     private mutating func rules(_ tree: JSON, _ path: FieldPath) {
         for (index, rule) in (tree["x-kubernetes-validations"]?.elements ?? []).enumerated() {
             let path = path["x-kubernetes-validations"][index]

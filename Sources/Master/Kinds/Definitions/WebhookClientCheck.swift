@@ -1,5 +1,4 @@
-// Validates how a configuration names a webhook: by an https URL, or by a Service with a path. Upstream's messages.
-// Pure.
+// Validates a webhook's `clientConfig`: an https URL, or a Service with a path. Messages match Kubernetes'.
 import API
 
 enum WebhookClientCheck {
@@ -33,7 +32,7 @@ enum WebhookClientCheck {
         return (String(text[..<index]), String(text[text.index(after: index)...]))
     }
 
-    /// `https://host/path` → `https` and `host/path`; without `//` there is no host.
+    /// Splits `https://host/path` into `https` and `host/path`. Without `//` the rest is empty.
     private static func scheme(of text: String) -> (scheme: String, rest: String) {
         let (scheme, rest) = cut(text, at: ":")
         guard scheme.utf8.count < text.utf8.count else { return ("", "") }

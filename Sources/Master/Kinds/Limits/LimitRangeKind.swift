@@ -1,5 +1,5 @@
-// LimitRanges: bounds and defaults for the requests of single pods, containers and claims of a namespace. Admission
-// applies them (`LimitRanger`).
+// Validation of LimitRanges, which set bounds and defaults for the resources of a namespace's pods, containers and
+// claims. The admission plugin `LimitRanger` enforces them.
 import API
 import Objects
 
@@ -93,7 +93,7 @@ package struct LimitRangeKind: StoredKind {
         }
     }
 
-    /// With six digits after the point, as upstream prints it.
+    /// Formats a number with six decimal places, as Kubernetes prints it.
     package static func decimal(_ value: Double) -> String {
         let millionths = Int64((min(value, 1e12) * 1e6).rounded())
         let rest = String(millionths % 1_000_000)

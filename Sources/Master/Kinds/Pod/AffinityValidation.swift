@@ -1,4 +1,4 @@
-// Node affinity, pod affinity and anti-affinity.
+// Validation of a pod's node affinity, pod affinity, anti-affinity and topology spread constraints.
 import API
 import Objects
 
@@ -32,7 +32,7 @@ enum AffinityValidation {
         for (i, term) in list.enumerated() { nodeTerm(term, at: terms[i], checksValues: true, &issues) }
     }
 
-    /// In preferred terms upstream accepts any value.
+    /// Checks a node selector term. `checksValues` is false for preferred terms, where upstream accepts any value.
     private static func nodeTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
         for (i, requirement) in term[list: "matchExpressions"].enumerated() {
             let here = path["matchExpressions"][i]
@@ -44,7 +44,7 @@ enum AffinityValidation {
         }
     }
 
-    /// Only a node's name can be matched.
+    /// Checks an entry of `matchFields`, which can match only the node's name.
     private static func field(_ requirement: JSON, at path: FieldPath, _ issues: inout Issues) {
         let values = requirement[list: "values"]
         if ["In", "NotIn"].contains(requirement[text: "operator"]) {
@@ -107,7 +107,7 @@ enum LabelKeys {
                 issues.invalid(path[member][i], .string(key), Names.qualifiedName(key))
             }
         }
-        // The server adds one requirement a key; another of the same key was the client's.
+        // The server adds one requirement per key, so a second one with that key came from the client.
         var seen = Set(selector?["matchLabels"]?.object?.keys ?? [])
         for expression in selector?[list: "matchExpressions"] ?? [] {
             let key = expression[text: "key"]

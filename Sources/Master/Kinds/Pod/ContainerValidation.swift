@@ -1,10 +1,10 @@
-// The validation of containers, init containers and ephemeral containers: names, images, ports, when they start again.
-// Environment, mounts, probes, resources and security stand in files of their own. Pure; upstream's order of checks.
+// Validation of containers, init containers and ephemeral containers: names, images, ports and restart settings.
+// Environment, mounts, probes, resources and security have their own files. The checks are in Kubernetes' order.
 import API
 import Objects
 
 package struct ContainerValidation {
-    /// Volume name → its definition, of the volumes that are well-formed.
+    /// The pod's valid volumes by name.
     var volumes: [String: JSON]
     /// The names of the pod's resource claims.
     var claims: Set<String>
@@ -155,7 +155,7 @@ extension ContainerValidation {
         }
     }
 
-    /// No two containers that run side by side share a port of the host.
+    /// Checks that no two concurrent containers use the same host port.
     private func uniqueHostPorts(_ containers: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         for (i, container) in containers.enumerated() {

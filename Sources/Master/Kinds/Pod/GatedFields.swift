@@ -1,5 +1,5 @@
-// Fields that the API knows and upstream has off by default: a new object loses them, an object that has them keeps
-// them. A field leaves this list when Tern implements it.
+// Drops pod fields whose Kubernetes feature gate is off by default. A new object loses them; an object that already has
+// them keeps them. Remove a field from this list when Tern implements it.
 import API
 
 enum GatedFields {
@@ -8,7 +8,7 @@ enum GatedFields {
         if spec["schedulingGroup"] != nil && old?["schedulingGroup"] == nil { spec["schedulingGroup"] = .none }
     }
 
-    /// The same for the template of a workload.
+    /// Drops the gated fields from the pod template of a workload.
     static func dropFromTemplate(_ object: inout JSON, old: JSON?) {
         guard object["spec", "template", "spec"] != nil else { return }
         object.modify("spec") { spec in

@@ -1,4 +1,4 @@
-// Where a container finds the pod's volumes: as folders, or as block devices.
+// Validation of a container's `volumeMounts` and `volumeDevices`.
 import API
 import Objects
 
@@ -12,7 +12,7 @@ struct MountValidation {
         self.devices(devices, beside: mounts, at: path["volumeDevices"], &issues)
     }
 
-    /// Upstream leaves the index out of some of these paths.
+    /// Checks a container's volume mounts. As in Kubernetes, some errors omit the index from their path.
     private func mounts(
         _ mounts: [JSON], beside devices: [JSON], of container: JSON, at path: FieldPath, _ issues: inout Issues
     ) {

@@ -1,5 +1,5 @@
-// Annotations of pods and templates that the server interprets, and the security profiles in old annotations: these
-// must be the same as in the fields that replaced them.
+// Validates the annotations that the server interprets on pods and templates. A security profile in a deprecated
+// annotation must match the field that replaced it.
 import API
 import Objects
 
@@ -28,7 +28,7 @@ package enum PodAnnotationValidation {
     }
 
     private static func isCost(_ text: String) -> Bool {
-        // Upstream takes no plus sign and no zero in front.
+        // Kubernetes accepts no plus sign and no leading zero.
         Int32(text) != nil && text.first != "+" && (text == "0" || text.first != "0")
     }
 
@@ -105,7 +105,7 @@ package enum PodAnnotationValidation {
 package enum AppArmorAnnotation {
     package static let prefix = "container.apparmor.security.beta.kubernetes.io/"
 
-    /// The profile as the field says it; nil when the annotation names none.
+    /// Converts an AppArmor annotation to the value of the profile field; nil if it names no profile.
     static func profile(_ annotation: String) -> JSON? {
         switch annotation {
         case "unconfined": return ["type": "Unconfined"]

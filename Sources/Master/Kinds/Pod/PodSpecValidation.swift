@@ -1,6 +1,6 @@
-// The validation of a pod's spec, as it stands in a Pod or in a template: the order of the checks is upstream's, so
-// that a refusal lists the same causes in the same order. Containers, volumes, probes, affinity and security stand in
-// files of their own. Pure; it sees defaulted objects and never changes them.
+// Validation of a pod's spec, in a Pod or in a template. The checks are in Kubernetes' order, so that an error lists
+// the same causes in the same order. Containers, volumes, probes, affinity and security have their own files. The input
+// is already defaulted and is never modified.
 import API
 import Objects
 
@@ -61,7 +61,7 @@ struct PodSpecValidation {
         return names
     }
 
-    /// On the host's network a port of a container is a port of the host.
+    /// Checks that each `hostPort` equals its `containerPort` if the pod uses the host's network.
     private func hostPorts(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostNetwork"] == true else { return }
         for (i, container) in spec[list: "containers"].enumerated() {
@@ -121,7 +121,7 @@ struct PodSpecValidation {
         }
     }
 
-    /// A pod with users of its own shares no processes with the host.
+    /// A pod with its own user namespace may not share the host's namespaces.
     private func userNamespace(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostUsers"] == false else { return }
         for (member, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")]
@@ -222,7 +222,7 @@ extension PodSpecValidation {
         }
     }
 
-    /// As `template`, for an update: what was wrong before stays allowed.
+    /// Checks an updated template. Errors that the old template already had are not reported.
     static func template(_ template: JSON?, replacing old: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let old, template == old { return }
         var found = Issues()

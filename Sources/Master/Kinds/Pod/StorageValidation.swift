@@ -1,5 +1,5 @@
-// Volumes for which a pod itself names the storage system. Most checks are plain lists of required members; upstream
-// keeps these volumes in its API although their drivers were removed.
+// Validation of in-tree volume sources that name a storage system directly, such as iSCSI. Most checks are lists of
+// required fields. Kubernetes keeps these sources in its API although their drivers were removed.
 import API
 import Objects
 
@@ -14,7 +14,7 @@ enum StorageValidation {
 
     static func check(_ source: String, _ volume: JSON, at place: FieldPath, _ issues: inout Issues) {
         let value = volume[source] ?? [:]
-        // Upstream's answers call one of them by its old name.
+        // Kubernetes' error messages use an old name for one of these fields.
         let path = place[source == "gcePersistentDisk" ? "persistentDisk" : source]
         for member in needed[source] ?? [] { issues.needText(value, member, at: path) }
         switch source {

@@ -1,5 +1,5 @@
-// The volumes of a pod: unique names, exactly one source each, and the required members of each source. Projected
-// volumes, claims and storage systems stand in files of their own.
+// Validation of a pod's volumes: unique names, exactly one source each, and the required fields of each source.
+// Projected volumes, claims and storage systems have their own files.
 import API
 import Objects
 
@@ -7,7 +7,7 @@ struct VolumeValidation {
     /// The pod's metadata; nil for a template.
     var pod: JSON?
 
-    /// In the order in which upstream looks for them.
+    /// The volume sources, in the order in which upstream checks them.
     private static let sources = [
         "emptyDir", "hostPath", "gitRepo", "gcePersistentDisk", "awsElasticBlockStore", "secret", "nfs", "iscsi",
         "glusterfs", "flocker", "persistentVolumeClaim", "rbd", "cinder", "cephfs", "quobyte", "downwardAPI", "fc",
@@ -48,7 +48,7 @@ struct VolumeValidation {
         if given.isEmpty { issues.required(path, "must specify a volume type") }
         for (i, source) in given.enumerated() {
             if i > 0 {
-                // Two names in upstream's answers differ from the fields'.
+                // Two names in Kubernetes' error messages differ from the field names.
                 let shown = ["cephfs": "cephFS", "downwardAPI": "downwarAPI"][source] ?? source
                 issues.forbidden(path[shown], "may not specify more than 1 volume type")
             } else {
@@ -165,7 +165,7 @@ extension VolumeValidation {
         issues.invalid(path, .int(bits), "must be a number between 0 and 0777 (octal), both inclusive")
     }
 
-    /// Where in the volume the file lies.
+    /// Checks the path of a file inside a volume.
     static func relative(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "path", at: path)
         issues.notReserved(path["path"], item[text: "path"])

@@ -1,5 +1,5 @@
-// The operating system that a pod names, the security settings that it then may not have, and the options that only
-// Windows knows. Manifests for mixed clusters carry them; a Linux cluster checks them all the same.
+// Validation of `spec.os`, of the security settings that each OS forbids, and of Windows-only options. Tern has no
+// Windows nodes, but validates these fields because manifests for mixed clusters contain them.
 import API
 import Objects
 
@@ -13,10 +13,10 @@ enum WindowsValidation {
         "appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem", "privileged",
         "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup"
     ]
-    /// They stand in the spec and not in its context.
+    /// These fields are in the spec itself, not in its security context.
     private static let ofSpec: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
 
-    /// `spec.os`
+    /// Checks `spec.os` and the fields that depend on it.
     static func system(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let system = spec["os"], !system.isNull else { return }
         switch system[text: "name"] {
@@ -55,7 +55,7 @@ enum WindowsValidation {
         }
     }
 
-    /// Processes of the host: all containers of a pod or none, and on the host's network.
+    /// Checks `hostProcess`: it must apply to all containers of a pod or to none, and needs the host's network.
     static func hostProcess(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let ofPod = spec["securityContext", "windowsOptions", "hostProcess"]?.bool
         let containers = ContainerValidation.all(of: spec, at: path)
@@ -100,7 +100,7 @@ enum WindowsValidation {
         }
     }
 
-    /// `user` or `domain\user`; each problem is a text that follows the name of the field.
+    /// Checks a Windows `user` or `domain\user`. Each message is meant to follow the name of the field.
     private static func userName(_ name: String) -> [String] {
         if name.isEmpty { return [" cannot be an empty string"] }
         if name.utf8.contains(where: { $0 < 32 || $0 == 127 }) { return [" cannot contain control characters"] }

@@ -1,11 +1,11 @@
-// Whether a disruption budget lets a pod be evicted, and how the eviction changes the budget. Pure. The caller writes
+// Whether a disruption budget lets a pod be evicted, and how the eviction changes the budget. No I/O. The caller writes
 // the budget and the pod's deletion in one transaction, so that two evictions never use the same allowance.
 import API
 import Objects
 
 package struct EvictionBudget {
-    /// The most evictions that the budget's controller has not processed yet; with more it counts as down, and
-    /// evictions are refused.
+    /// The maximum number of evictions that the budget's controller has not processed yet. With more it counts as down,
+    /// and evictions are refused.
     private static let disruptedPodsMax = 2000
     private static let refusal = "Cannot evict pod as it would violate the pod's disruption budget."
 

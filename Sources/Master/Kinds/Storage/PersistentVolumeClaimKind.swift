@@ -1,5 +1,5 @@
-// PersistentVolumeClaims: requests of pods for storage. A claim's spec stays as it was made, but for the name of its
-// volume, which the binder sets once, its class while it has none, and the size of a bound claim, which may grow.
+// Validation and update rules of PersistentVolumeClaims. The spec is immutable, with three exceptions: the binder sets
+// the volume name once, a missing class may be set, and the size of a bound claim may grow.
 import API
 import Objects
 
@@ -18,8 +18,8 @@ struct PersistentVolumeClaimKind: StoredKind {
         write.object.modify("spec") { Self.settleSources(&$0, old: old["spec"]) }
     }
 
-    /// `dataSource` and `dataSourceRef` have the same meaning. The old field names claims and snapshots only; upstream
-    /// drops everything else from it without a word.
+    /// Reconciles `dataSource` and `dataSourceRef`, which have the same meaning. The old field supports only claims and
+    /// snapshots; upstream silently drops anything else from it.
     private static func settleSources(_ spec: inout JSON, old: JSON?) {
         let wasSet = old?.has("dataSource") == true || old?.has("dataSourceRef") == true
         if !wasSet, !spec.has("dataSourceRef"), let source = spec["dataSource"] {

@@ -1,10 +1,9 @@
-// Addresses and ranges in Services and endpoints, checked as upstream checks fields that once accepted more forms: a
-// text that two programs could read as different addresses is refused, other unusual forms are accepted with a warning.
-// Pure.
+// Validates IP addresses and CIDRs in Services and endpoints, with Kubernetes' rules for legacy fields. A spelling that
+// programs could interpret differently is rejected; other unusual spellings cause a warning.
 import API
 
 enum AddressRules {
-    /// Upstream's messages for a text that is no address; none for a good one.
+    /// Kubernetes' error messages for an IP address; empty if it is valid.
     static func problems(_ text: String) -> [String] {
         guard let address = IPAddress(text) else {
             return [IPAddress(withoutLeadingZeros(text)) == nil ? Names.addressText : "must not have leading 0s"]
@@ -65,10 +64,10 @@ enum AddressRules {
         }
     }
 
-    /// `::ffff:1.2.3.4`
+    /// Whether `text` is an IPv4-mapped address such as `::ffff:1.2.3.4`.
     private static func isMapped(_ text: String, _ address: IPAddress) -> Bool { address.isV4 && text.contains(":") }
 
-    /// `::ffff:1.2.3.0/120`
+    /// Whether `text` is an IPv4-mapped range such as `::ffff:1.2.3.0/120`.
     private static func isMappedRange(_ text: String) -> Bool {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(parts[0]) else { return false }

@@ -1,5 +1,5 @@
-// Which rule `metadata.name` of a kind follows, and the few checks of texts that only validation needs.
-// The rules themselves, with upstream's messages, are `Names` of the API module.
+// The naming rule of each kind for `metadata.name`, and a few string checks that only validation needs. `Names` in the
+// API module implements the rules and their messages.
 import API
 
 /// The rule of a kind for `metadata.name`.
@@ -39,7 +39,7 @@ extension Names {
         return ["must be in canonical form (\(Go.quote(canonical)))"]
     }
 
-    /// `*.example.com`
+    /// Checks a wildcard name such as `*.example.com`.
     static func wildcardSubdomain(_ name: String) -> [String] {
         var problems: [String] = []
         if name.utf8.count > subdomainLengthMax {

@@ -1,4 +1,4 @@
-// Label selectors inside objects (`matchLabels`, `matchExpressions`): validation.
+// Validation of label selectors inside objects (`matchLabels`, `matchExpressions`).
 import API
 import Objects
 
@@ -18,8 +18,8 @@ package enum Selectors {
         }
     }
 
-    /// One requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. `isOpen`: an
-    /// operator that this master does not know is no error.
+    /// Checks one requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. With
+    /// `isOpen`, an unknown operator is accepted.
     package static func checkRequirement(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool, isOpen: Bool = false, _ issues: inout Issues
     ) {
@@ -31,7 +31,7 @@ package enum Selectors {
         issues.invalid(path["key"], .string(key), Names.qualifiedName(key))
     }
 
-    /// As many values as the operator takes; false for an unknown operator.
+    /// Checks that the number of values suits the operator. Returns false for an unknown operator.
     @discardableResult
     package static func checkCount(
         _ requirement: JSON, at path: FieldPath, isOrdered: Bool = false, _ issues: inout Issues
@@ -61,7 +61,7 @@ package enum Selectors {
         return issues.isEmpty
     }
 
-    /// A selector in an error's text: upstream's order of members, labels by name.
+    /// A selector in an error's text: Kubernetes' order of members, labels by name.
     static func printed(_ selector: JSON?) -> JSON? {
         guard let selector, selector.object != nil else { return selector }
         var shown: JSON = [:]

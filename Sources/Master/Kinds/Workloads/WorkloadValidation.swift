@@ -3,8 +3,8 @@
 import API
 
 enum WorkloadValidation {
-    /// `spec.selector` and `spec.template`; `kind` stands in upstream's text about an empty selector, `old` is the spec
-    /// that an update replaces.
+    /// Validates `spec.selector` and `spec.template`. `kind` appears in the message about an empty selector, and `old`
+    /// is the spec that an update replaces.
     static func selectorAndTemplate(_ spec: JSON, old: JSON?, kind: String, _ issues: inout Issues) {
         let path: FieldPath = "spec.selector"
         let selector = spec["selector"]
@@ -75,14 +75,14 @@ enum WorkloadValidation {
         ["MaxUnavailable": rolling["maxUnavailable"] ?? 0, "MaxSurge": rolling["maxSurge"] ?? 0]
     }
 
-    /// `collisionCount` only grows, since names of objects are derived from it.
+    /// Checks that `collisionCount` does not decrease, since names of objects are derived from it.
     static func collisions(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         guard let before = old["status", "collisionCount"]?.int else { return }
         let now = new["status", "collisionCount"]?.int ?? 0
         if now < before { issues.invalid("status.collisionCount", .int(now), "cannot be decremented") }
     }
 
-    /// Counts of a status: none negative, none above `status.replicas`.
+    /// Checks that the counts in `all` are not negative, and that those in `bounded` do not exceed `status.replicas`.
     static func counts(_ status: JSON?, all: [String], bounded: [String], _ issues: inout Issues) {
         let path: FieldPath = "status"
         for member in all { issues.nonNegative(path[member], status?[member]) }

@@ -1,5 +1,5 @@
-// The leading master's duty to show the components of all hosts as pods: asks each host for its health, and writes what
-// has changed. Nodes and pods come from the controllers' caches. Everything may be repeated.
+// The leading master's loop that represents every host's components as pods in kube-system. It polls each host's health
+// and writes what has changed. Nodes and pods come from the controllers' caches. Every step is idempotent.
 import API
 import Controllers
 import KVReplica
@@ -11,7 +11,7 @@ import NetPKI
 final class ComponentDuty: Duty {
     static let duty = DutyName.components
     static let period: Duration = .seconds(5)
-    /// Workers that are asked at the same time.
+    /// The maximum number of workers that are queried concurrently.
     private static let questionsMax = 32
     private static let proxyPort = 10256
     private let http: HTTPClient
@@ -22,7 +22,7 @@ final class ComponentDuty: Duty {
     private let logger: Logger
     private let task = DutyTask()
 
-    /// `tls`: with the rights of a master. `version`: this program's.
+    /// `tls` has the client certificate of a master, and `version` is this program's.
     init(
         tls: ClientTLS, port: Int, version: String, replica: Replica, caches: Caches, group: any EventLoopGroup,
         logger: Logger
@@ -61,7 +61,7 @@ final class ComponentDuty: Duty {
 
     private func round(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
         let nodes = caches.nodes.all
-        // The kubelet of an earlier program would try to run these pods.
+        // The kubelet of an earlier version would try to run these pods.
         let earlier = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
         var hosts: [ComponentHost] = []
         for master in masters where !earlier.contains(master.name) {
@@ -106,7 +106,7 @@ final class ComponentDuty: Duty {
         return host
     }
 
-    /// Asked at the same time, since one that is away takes until the time limit.
+    /// Polls the workers concurrently, because an unreachable one takes until the timeout.
     private func workers(_ nodes: [NodeView]) async -> [ComponentHost] {
         await withTaskGroup(of: ComponentHost.self) { group in
             var hosts: [ComponentHost] = []
@@ -131,7 +131,7 @@ final class ComponentDuty: Duty {
         do { return try JSON.parse(text)["startedAt"]?.string } catch { return nil }
     }
 
-    /// nil: it does not answer.
+    /// The body of the response to a GET; nil if the host does not answer.
     private func ask(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
         let endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure)
         do {

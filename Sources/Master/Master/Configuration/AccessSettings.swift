@@ -15,17 +15,19 @@ package struct AccessSettings: Sendable {
     package var plugins = PluginChoice()
     package var eventLimits: [EventLimit] = []
     package var frontProxy = FrontProxySettings()
-    /// PEM of the authorities of front proxies; nil: the cluster's own.
+    /// The CAs of front proxies in PEM; nil selects the cluster's own.
     package var frontProxyAuthority: String?
     package var audit: AuditSettings?
-    /// Priority and fairness.
+    /// The HTTP proxy for issuers and webhooks outside the cluster.
+    package var outboundProxy = OutboundProxy()
+    /// Whether API Priority and Fairness is enabled.
     package var isFair = true
     package var readsMax = 4000
     package var writesMax = 2000
 
     package init() {}
 
-    /// nil: the master has no settings of its own for authorization.
+    /// The configured chain of authorizers; nil if the master uses the default.
     func authorizers(
         _ metrics: MetricsRegistry, group: any EventLoopGroup, logger: Logger
     ) -> AuthorizerChain? {
@@ -36,6 +38,7 @@ package struct AccessSettings: Sendable {
 
     func apply(to settings: inout APIServerConfiguration) {
         settings.audit = audit
+        settings.outboundProxy = outboundProxy
         settings.isFair = isFair
         settings.readsInFlightMax = readsMax
         settings.writesInFlightMax = writesMax

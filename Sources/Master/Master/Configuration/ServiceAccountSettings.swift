@@ -5,24 +5,24 @@ import NetPKI
 import Operations
 
 package struct ServiceAccountSettings: Sendable {
-    /// The first one issues new tokens; empty: the cluster's usual one.
+    /// The issuers of service account tokens, of which the first issues new ones; empty for the cluster's default.
     package var issuers: [String] = []
-    /// The audiences of the API; empty: the issuers.
+    /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String] = []
-    /// Where relying parties find the public keys; nil: below the issuer.
+    /// The URL at which relying parties find the public keys; nil for the default below the issuer.
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year, for clients that read the file only at their start.
     package var extendsTokens = true
-    /// Keys whose tokens are accepted besides.
+    /// Additional keys whose tokens are accepted.
     package var keys: [ServiceAccountPublicKey] = []
 
     package init() {}
 
-    /// Of a cluster whose operator names none.
+    /// The default issuer of service account tokens.
     package static func usualIssuer(domain: String) -> String { "https://kubernetes.default.svc.\(domain)" }
 
-    /// The issuers whose tokens are accepted; the first one signs. The usual one stays good: pods use the tokens that
-    /// they have for an hour after their operator has named another issuer.
+    /// The accepted issuers; the first one signs. The default issuer stays accepted, because pods keep using their
+    /// tokens for an hour after the operator changes the issuer.
     package func accepted(domain: String) -> [String] {
         let usual = Self.usualIssuer(domain: domain)
         return issuers.contains(usual) ? issuers : issuers + [usual]
@@ -39,7 +39,7 @@ package struct ServiceAccountSettings: Sendable {
         return policies
     }
 
-    /// Masters that join need the same.
+    /// Adds these settings to those that joining masters inherit.
     func tell(_ settings: inout ClusterSettings) {
         settings.serviceAccountIssuer = issuers.joined(separator: ",")
         settings.apiAudiences = audiences.joined(separator: ",")

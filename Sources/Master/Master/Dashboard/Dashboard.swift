@@ -1,5 +1,5 @@
-// The master's pages below `/dashboard`: the files of the page itself, the masters as each of them reports itself, and
-// the creation of one pod step by step. Everything else the page reads from the API.
+// The dashboard's backend, under `/dashboard`. It serves the page's static files, the status of each master, and the
+// timeline of a pod's creation. The page reads everything else from the API.
 import API
 import APIServer
 import KVReplica
@@ -10,7 +10,7 @@ import Operations
 import Raft
 
 struct Dashboard: MasterPages {
-    /// Where a master tells others which writes of a pod it carried out.
+    /// The path at which a master reports its writes of a pod to other masters.
     static let writesPath = "/tern/writes"
 
     let replica: Replica
@@ -34,7 +34,7 @@ struct Dashboard: MasterPages {
 
     // MARK: Masters
 
-    /// Each member with its own report; null for one that does not answer.
+    /// The masters, each with the status that it reports itself, or null if it does not answer.
     private func masters() async -> JSON {
         let status = replica.status
         var reports = await peers.ask("/tern/status")

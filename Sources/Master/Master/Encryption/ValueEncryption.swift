@@ -1,6 +1,6 @@
-// Encryption at rest of one master: reads the configuration, again when it changes, agrees with the other masters on
-// the key to write with, and, while this master leads, rewrites values that another key encrypts. Every master
-// checks at its start that it has the keys of all stored values.
+// Runs encryption at rest on one master. It loads and reloads the configuration, and agrees with the other masters on
+// the key for new values. While this master leads, it re-encrypts values that use another key. At startup it checks
+// that it has the keys of all stored values.
 import API
 import KVCore
 import KVReplica
@@ -31,7 +31,7 @@ final class ValueEncryption: Sendable {
     }
     let file: String
     private let isReread: Bool
-    /// By a flag.
+    /// Whether a flag named the configuration file.
     private let isGiven: Bool
     private let master: String
     private let replica: Replica
@@ -40,14 +40,14 @@ final class ValueEncryption: Sendable {
     private let state: Mutex<State>
     let store: EncryptedStore
 
-    /// The file that applies to a master; nil: it encrypts nothing.
+    /// The file that applies to a master; nil if it encrypts nothing.
     static func file(_ configuration: MasterConfiguration) -> String? {
         if let file = configuration.encryption.file { return file }
         let own = KeyFile.path(configuration.identityDirectory)
         return PrivateFile.exists(own) ? own : nil
     }
 
-    /// nil without a configuration.
+    /// Returns nil if the master has no encryption configuration.
     init?(
         _ settings: MasterConfiguration, _ replica: Replica, group: any EventLoopGroup, logger: Logger
     ) throws(MasterError) {
@@ -113,7 +113,7 @@ final class ValueEncryption: Sendable {
 
     private var others: [String] { replica.status.members.filter { !$0.isWitness && $0.name != master }.map(\.name) }
 
-    /// The check `kms-providers`, as upstream: it is there with plugins, and where the file is read again.
+    /// The check `kms-providers`, as in Kubernetes: it is there with plugins, and where the file is read again.
     var health: (name: String, problem: String?)? {
         let plugins = state.withLock { $0.plugins }
         if plugins.isEmpty && !(isReread && isGiven) { return nil }
@@ -127,7 +127,8 @@ final class ValueEncryption: Sendable {
 
     // MARK: - Life
 
-    /// To be called when the replica has its state, and before requests are taken.
+    /// Starts the KMS plugins and the periodic checks. Call it once the replica has its state, before requests are
+    /// served.
     func start() async {
         let (configuration, plugins) = state.withLock { ($0.configuration, $0.plugins) }
         for plugin in plugins { await plugin.start() }
@@ -161,7 +162,7 @@ final class ValueEncryption: Sendable {
                 + (file == nil ? ", then restart this master" : ""))
     }
 
-    /// `fence`: this master leads; nil: it does not.
+    /// Sets the term in which this master leads; nil if it does not lead.
     func lead(_ fence: Term?) {
         state.withLock { state in
             state.fence = fence
@@ -189,7 +190,7 @@ final class ValueEncryption: Sendable {
         }
     }
 
-    /// The log says because of whom no value is encrypted yet.
+    /// Logs which masters are still preventing encryption.
     private func explainPlainValues() {
         let status = replica.status, view = replica.view()
         guard status.leader != nil, !status.isBehind, store.keys.encrypts, !view.allowsEncryptedValues else { return }
@@ -201,7 +202,7 @@ final class ValueEncryption: Sendable {
                     : "these masters run without \(file), or an earlier version: \(silent.joined(separator: ", "))"))
     }
 
-    /// A file with faults has no effect.
+    /// An invalid file is ignored.
     private func reread() async {
         do throws(MasterError) {
             let (text, configuration) = try Self.read(file)

@@ -1,6 +1,6 @@
-// The identity of a cluster as one directory: three certificate authorities (cluster, store, front proxy) and the key
-// that signs service-account tokens. The first master makes it; every master has a copy; it is part of the backup. Leaf
-// certificates are issued from it at each start and kept in memory only.
+// The cluster's identity, stored in the `pki` directory: three CAs (cluster, store, front proxy) and the key that signs
+// service-account tokens. The first master creates it, every master has a copy, and backups contain it. Leaf
+// certificates are issued from it at each start and kept only in memory.
 import Access
 import NetPKI
 import Operations
@@ -10,16 +10,16 @@ package struct ClusterIdentity: Sendable {
     package var storeCA: CertificateAuthority
     var frontProxyCA: CertificateAuthority
     package var serviceAccountKey: ServiceAccountKey
-    /// Keys whose tokens are accepted besides, while the key is replaced.
+    /// Additional keys whose tokens are accepted during a key rotation.
     var tokenKeys: [ServiceAccountPublicKey] = []
-    /// Certificates that lead from the cluster's authority to former ones (`CertificateAuthority.bridge`).
+    /// Cross-signed certificates that chain the cluster's CA to earlier ones (`CertificateAuthority.bridge`).
     private var bridgesPEM = ""
 
     /// The file that is made last: a directory that has it is complete.
     package static let lastFile = "sa.key"
 
-    /// Reads the directory; makes what is missing. The directory must exist. Several masters may share it and start
-    /// together: one of them makes everything, the others wait.
+    /// Reads the directory, which must exist, and creates missing files. Several masters may share it and start
+    /// together: one of them creates everything, and the others wait.
     package init(directory: String) throws(PKIError) {
         try IdentityDirectory(path: directory).complete()
         func authority(_ name: String) throws(PKIError) -> CertificateAuthority {
@@ -37,7 +37,7 @@ package struct ClusterIdentity: Sendable {
     }
 
     /// A master's own certificates are issued at each start and kept in memory, where nothing renews them: they last as
-    /// long as their authority.
+    /// long as their CA.
     private static let ownSeconds: Int64 = 10 * 365 * 86_400
 
     /// The API server's certificate, with every name by which clients reach it. `further`: those of all masters.
@@ -63,8 +63,8 @@ package struct ClusterIdentity: Sendable {
         try ownCertificate(Authenticator.kubeletClientName)
     }
 
-    /// The same for kubelets of the first release, which join masters to pods only with this group. No master takes the
-    /// group from it (`Authenticator`).
+    /// A legacy form of that certificate, with the administrators' group, which old kubelets require for tunnels.
+    /// Masters ignore the group in it (`Authenticator`).
     package func formerKubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
         try ownCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
     }
@@ -103,12 +103,12 @@ package struct ClusterIdentity: Sendable {
         try storeCA.issue(CertificateSpec(commonName: name, usages: [.client]))
     }
 
-    /// The certificate of a command that has this directory. No binding limits it.
+    /// The certificate for a command that can read the `pki` directory. It is not limited by RBAC.
     package func administratorCertificate(name: String) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issue(CertificateSpec(commonName: name, organizations: ["system:masters"], usages: [.client]))
     }
 
-    /// The certificate of a kubeconfig. The group's bindings are its rights.
+    /// The certificate of a kubeconfig. Its permissions are those of its group's bindings.
     package func kubeconfigCertificate(name: String, group: String) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issueRSA(CertificateSpec(commonName: name, organizations: [group], usages: [.client]))
     }

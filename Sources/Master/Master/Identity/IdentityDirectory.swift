@@ -1,6 +1,6 @@
-// Makes the files of a new identity. They are written into a folder of their own and moved to their places once all of
-// them are there, so that a master that is interrupted at any point goes on at its next start. It must never make a
-// second key for a cluster that has one.
+// Creates the CAs and keys of a new cluster. The files are written to a staging directory and moved into place once all
+// exist, so an interrupted master resumes at its next start. It must never create a second key for a cluster that
+// already has one.
 import Glibc
 import NetPKI
 import System
@@ -11,11 +11,11 @@ struct IdentityDirectory {
     private static let authorities = [
         ("ca", "tern-ca"), ("store-ca", "tern-store-ca"), ("front-proxy-ca", "tern-front-proxy-ca")
     ]
-    /// Where new files wait for each other.
+    /// The staging directory.
     private var waiting: String { "\(path)/new" }
     private var last: String { "\(path)/\(ClusterIdentity.lastFile)" }
 
-    /// Makes what is missing. An authority `ca` that is there is an operator's own.
+    /// Creates the missing files. An existing `ca` is the operator's own CA.
     func complete() throws(PKIError) {
         if PrivateFile.exists(last) { return }
         let held = lock()
@@ -28,8 +28,8 @@ struct IdentityDirectory {
         try settle()
     }
 
-    /// A copy that was taken while the first master was still writing would give this master a key of its own, whose
-    /// tokens the others refuse.
+    /// Rejects an incomplete copy of the directory. Otherwise this master would create its own key, whose tokens the
+    /// others refuse.
     private func checkWholeness() throws(PKIError) {
         let made = ["store-ca.key", "front-proxy-ca.key"].filter { PrivateFile.exists("\(path)/\($0)") }
         guard !made.isEmpty else { return }
@@ -63,12 +63,13 @@ struct IdentityDirectory {
             try PrivateFile.move(KeyFile.path(waiting), to: KeyFile.path(path))
         }
         try PrivateFile.move("\(waiting)/\(ClusterIdentity.lastFile)", to: last)
-        // The other files belong to no identity: parts of interrupted writes, and authorities that were not needed.
+        // The other files belong to no identity: parts of interrupted writes, and CAs that were not needed.
         for name in Files.names(in: waiting) { try PrivateFile.remove("\(waiting)/\(name)") }
         rmdir(waiting)
     }
 
-    /// Held until it is closed; -1 when there is none to be had (a directory that may only be read).
+    /// Locks the directory until the returned descriptor is closed. Returns -1 if there is no lock file, as in a
+    /// read-only directory.
     private func lock() -> Int32 {
         let file = open("\(path)/lock", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if file >= 0 { while flock(file, LOCK_EX) < 0 && errno == EINTR {} }

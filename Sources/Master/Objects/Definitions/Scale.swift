@@ -1,4 +1,4 @@
-// The scale subresource: `autoscaling/v1 Scale` made from an object with `spec.replicas`. Pure.
+// The scale subresource: `autoscaling/v1 Scale` made from an object with `spec.replicas`. No I/O.
 import API
 
 package enum Scale {
@@ -21,7 +21,7 @@ package enum Scale {
         return ["kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": metadata, "spec": spec, "status": status]
     }
 
-    /// Where the wanted number stands.
+    /// The path of the desired number of replicas.
     package static func replicas(_ resource: ResourceSchema) -> [String] {
         resource.custom?.traits.scale?.specReplicas ?? ["spec", "replicas"]
     }

@@ -1,12 +1,12 @@
-// Regular expressions and validation rules of schemas, in the Common Expression Language (CEL). The schema code is pure
-// and does not depend on CEL; only this file connects the two.
+// Connects schema validation to CEL, which evaluates a schema's `pattern` and validation rules. The schema code itself
+// does not depend on CEL.
 import API
 import CEL
 
 package struct SchemaExpressions: SchemaLanguage {
     package init() {}
 
-    /// CEL itself runs a search: its time is proportional to the text, and limited.
+    /// The environment for pattern searches. CEL runs them, because its time is proportional to the text and limited.
     private static let texts = CELEnvironment.kubernetes.declaring("self", .string)
 
     private static func program(_ pattern: String) throws(CELCompileError) -> CELProgram {

@@ -1,5 +1,5 @@
 // The names of resources in an encryption configuration: `secrets`, `deployments.apps`, and `*.apps`, `*.` and `*.*`
-// for all of a group, of the core group and of all groups. Pure.
+// for all of a group, of the core group and of all groups. No I/O.
 import API
 
 enum EncryptedResources {
@@ -7,7 +7,7 @@ enum EncryptedResources {
         var resource: String
         var group: String
 
-        /// The group is what follows the first dot.
+        /// Parses `resource.group`, splitting at the first dot.
         init(_ text: String) {
             let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             resource = parts.first ?? ""
@@ -16,7 +16,7 @@ enum EncryptedResources {
 
         var isEverything: Bool { resource == "*" && group == "*" }
 
-        /// As a file names it.
+        /// The name in the notation of the configuration file.
         var text: String { group.isEmpty && resource != "*" ? resource : "\(resource).\(group)" }
     }
 

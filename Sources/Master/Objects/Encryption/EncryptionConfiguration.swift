@@ -1,5 +1,5 @@
-// The file `--encryption-provider-config`, in kube-apiserver's format: which resources are encrypted, by which
-// providers and keys. Its errors are upstream's, but for one: no message shows a key. Pure.
+// Parses the `EncryptionConfiguration` file, in kube-apiserver's format: which resources are encrypted, with which
+// providers and keys. Error messages match kube-apiserver's, except that none shows a key. No I/O.
 import API
 import KVCore
 
@@ -7,7 +7,7 @@ package struct EncryptionConfiguration: Sendable {
     /// A KMS v2 plugin.
     package struct Plugin: Hashable, Sendable {
         package var name: String
-        /// Of its Unix socket.
+        /// The path of the plugin's Unix socket.
         package var socket: String
         package var timeoutMilliseconds: Int64
 
@@ -22,7 +22,7 @@ package struct EncryptionConfiguration: Sendable {
     }
     /// The first provider writes, all read.
     package struct Entry: Sendable {
-        /// As `secrets`, `deployments.apps`, `*.`, `*.apps` and `*.*`.
+        /// The resources, in forms such as `secrets`, `deployments.apps`, `*.`, `*.apps` and `*.*`.
         package var resources: [String]
         package var providers: [Provider]
     }
@@ -35,7 +35,7 @@ package struct EncryptionConfiguration: Sendable {
 
     private static let bytesMax = 1 << 20
 
-    /// `file`: its path, for messages.
+    /// Parses a configuration. `file` is its path, for error messages.
     package init(text: [UInt8], file: String) throws(Problem) {
         guard !text.isEmpty else {
             throw Problem(description: "encryption provider configuration file \(Go.quote(file)) is empty")
@@ -56,7 +56,7 @@ package struct EncryptionConfiguration: Sendable {
         Problem(description: "error decoding encryption provider configuration file \(Go.quote(file)): \(why)")
     }
 
-    /// Several errors as Go shows them.
+    /// Joins several error messages as Go does.
     private static func joined(_ messages: [String]) -> String {
         messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]"
     }

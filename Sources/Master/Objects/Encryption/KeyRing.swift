@@ -1,5 +1,6 @@
-// The encryption configuration at work: finds the key for a new value by the place of the object, and for a stored one
-// by its prefix. Immutable; a changed configuration is another ring. Other values cost a comparison of a few bytes.
+// The active encryption keys. It selects the key for a new value by the object's storage key, and for a stored value by
+// the value's prefix. It is immutable: a changed configuration creates a new ring. For unencrypted values it costs only
+// a short prefix comparison.
 import API
 import KVCore
 
@@ -7,15 +8,16 @@ package final class KeyRing: ValueOpener {
     /// The provider of new values of all objects below a prefix.
     private struct Rule: Sendable {
         var prefix: [UInt8]
-        /// nil: they are stored as they are.
+        /// Encrypts the values under this prefix; nil if they are stored unencrypted.
         var writer: (any ValueSealer)?
     }
-    /// The most specific one first.
+    /// The rules, the most specific one first.
     private let rules: [Rule]
     private let readers: [any ValueSealer]
 
-    /// `lacking`: fingerprints of keys that a master does not have. They encrypt nothing while there is another key, or
-    /// while nothing below a prefix is encrypted (`isBegun`). `plugin` makes the sealer of a KMS provider.
+    /// `lacking` are the fingerprints of keys that some master does not have. Such a key is not used while another one
+    /// exists, or while nothing under a prefix is encrypted yet (`isBegun`). `plugin` creates the sealer of a KMS
+    /// provider.
     package init(
         _ configuration: EncryptionConfiguration, lacking: Set<String> = [],
         isBegun: (_ prefix: [UInt8]) -> Bool = { _ in true },
@@ -34,7 +36,7 @@ package final class KeyRing: ValueOpener {
             readers += providers.flatMap { $0 }
             for resource in entry.resources {
                 let prefix = Array(EncryptionConfiguration.storePrefix(resource).utf8)
-                // The first entry for a resource says how to write it, as upstream.
+                // The first entry for a resource says how to write it, as in Kubernetes.
                 if rules.contains(where: { $0.prefix == prefix }) { continue }
                 let writers = Self.writers(providers)
                 var writer = writers.first { !lacking.contains($0.fingerprint) }
@@ -51,13 +53,13 @@ package final class KeyRing: ValueOpener {
         providers.first?.isEmpty == false ? providers.flatMap { $0 } : []
     }
 
-    /// Of all keys.
+    /// The fingerprints of all keys.
     package var fingerprints: Set<String> { Set(readers.map(\.fingerprint)) }
 
     /// Whether new values of any kind are encrypted.
     package var encrypts: Bool { rules.contains { $0.writer != nil } }
 
-    /// nil: the values of this key are stored as they are.
+    /// The sealer that encrypts the values of `key`; nil if they are stored unencrypted.
     package func writer(for key: Key) -> (any ValueSealer)? {
         for rule in rules where key.bytes.starts(with: rule.prefix) { return rule.writer }
         return nil

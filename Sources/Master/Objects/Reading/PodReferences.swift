@@ -1,4 +1,5 @@
-// The objects that a pod's spec names. The kubelet that runs the pod may read them; a mirror pod may name none. Pure.
+// Lists the API objects that a pod's spec references. The kubelet that runs the pod may read them, and a mirror pod may
+// reference none. No I/O.
 import API
 
 /// Names of secrets, config maps, claims for volumes and devices, and the account of one pod.
@@ -55,7 +56,7 @@ package struct PodReferences: Sendable, Hashable {
     }
 }
 
-/// The references of a pod's spec to other objects of the API; a mirror pod may have none.
+/// The references from a pod's spec to other API objects. A mirror pod must not have any.
 package enum PodNeeds {
     private static let plainVolumes: Set<String> = [
         "awsElasticBlockStore", "azureDisk", "cephfs", "cinder", "downwardAPI", "emptyDir", "fc", "flexVolume",
@@ -75,8 +76,8 @@ package enum PodNeeds {
         "clusterTrustBundle": "clustertrustbundles", "podCertificate": "podcertificates"
     ]
 
-    /// Upstream's words for the first kind of object that the pod refers to; nil: it refers to none. An unknown kind of
-    /// volume counts as a reference.
+    /// Kubernetes' description of the first kind of object that the pod refers to; nil if it refers to none. An unknown
+    /// kind of volume counts as a reference.
     package static func first(of pod: JSON) -> String? {
         let references = PodReferences(pod)
         if !references.account.isEmpty { return "serviceaccounts" }

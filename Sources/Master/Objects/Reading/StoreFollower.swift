@@ -1,19 +1,19 @@
-// Follows the changes below a prefix of the store: subscribes, subscribes again after a gap, and ends with the store.
-// `ChangeStamp`, `PodIndex`, the catalogue, priority and fairness, aggregated APIs and the feed of watches keep up with
-// the store through it. After a gap the follower must say so before anything that was kept is used again.
+// A watch on a key prefix of the store that resubscribes after a gap. It keeps derived data current for `ChangeStamp`,
+// `PodIndex`, the served kinds, Priority and Fairness, aggregated APIs and the watch feed. It reports a gap before any
+// cached data can be used again.
 import KVCore
 import KVReplica
 import NIOCore
 import Synchronization
 
 package final class StoreFollower: Sendable {
-    /// The news come in this order: `began`, changes, `lost`, `began` and so on.
+    /// Notifications, in this order: `began`, changes, `lost`, `began` and so on.
     package enum News: Sendable {
-        /// The store's view shows every change up to this revision. Later ones are told.
+        /// The store's view shows every change up to this revision. Later changes will be delivered.
         case began(Revision)
         /// The changes of one revision. Sent by the replica's thread, which must not wait.
         case changed(Revision, [KVEvent])
-        /// Every change up to this revision was told.
+        /// Every change up to this revision was delivered.
         case reached(Revision)
         /// Changes may be missing until it begins again.
         case lost
@@ -56,7 +56,7 @@ package final class StoreFollower: Sendable {
         if isEnded { store.cancel(watch) }
     }
 
-    /// Ends the subscription. News that are under way may still arrive.
+    /// Ends the subscription. News that are in progress may still arrive.
     package func end() {
         let watch = state.withLock { state in
             state.isEnded = true

@@ -1,5 +1,5 @@
-// Reads whole trees out of a view, for admission, authorization and kind behaviour. Trees are kept while they are
-// current, bounded in number, since the same few roles and accounts are asked for with every request.
+// An `ObjectReader` over a snapshot of the store, for admission, authorization and kinds. Parsed objects go into a
+// bounded cache, because every request reads the same few roles and accounts.
 import API
 import KVCore
 import Synchronization
@@ -45,13 +45,13 @@ package struct ViewReader: ObjectReader {
 
 /// Parsed trees by key and revision.
 package final class TreeCache: Sendable {
-    /// The most stored bytes whose trees are kept; a tree takes several times as much memory.
+    /// The limit on the stored size of the cached objects; a tree takes several times as much memory.
     static let storedBytesMax = 1 << 20
 
     private struct Entry {
         var revision: Revision
         var apiVersion: String
-        /// Of the definition of a custom resource.
+        /// The edition of the CRD, if the object is a custom resource.
         var edition: String?
         var tree: JSON
     }
@@ -63,7 +63,7 @@ package final class TreeCache: Sendable {
 
     package init() {}
 
-    /// `record`: as the view has it stored. It is decrypted only when its tree is not known.
+    /// The parsed object of a record as the view stores it. The record is decrypted only if its tree is not cached.
     package func tree(_ record: KeyValue, _ resource: ResourceSchema, _ view: KVView) -> JSON? {
         let apiVersion = resource.kind.apiVersion
         let edition = resource.custom?.traits.edition
@@ -75,7 +75,7 @@ package final class TreeCache: Sendable {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = stored.tree(resource) else {
             return nil
         }
-        // Definitions would take all the room, and are rarely read.
+        // CRDs would fill the cache, and are rarely read.
         if resource.resource == Definition.resource { return tree }
         kept.withLock { kept in
             if kept.storedBytes + stored.textBytes > Self.storedBytesMax { kept = Kept() }

@@ -1,11 +1,11 @@
 // Content negotiation: which encoding a body has, which encoding and form (object, Table, metadata only) an answer
-// gets. Pure. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
+// gets. No I/O. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
 
 /// One media type with its parameters, as in `Accept` and `Content-Type`.
 package struct MediaType: Sendable, Hashable {
     package var type: String
     package var parameters: [String: String]
-    /// Thousandths.
+    /// The quality value (`q`) in thousandths.
     var quality: Int = 1000
 
     package init?(_ text: some StringProtocol) {

@@ -1,9 +1,9 @@
-// Values of the request that the current task serves. Child tasks inherit them.
+// Task-local values of the request that the current task serves. Child tasks inherit them.
 
 package enum RequestScope {
     @TaskLocal package static var auditID: String?
     @TaskLocal package static var times: WriteTimes?
-    /// nil: the request is not recorded.
+    /// The notes of the current request; nil if it is not audited.
     @TaskLocal package static var notes: RequestNotes?
 
     package static func annotate(_ key: String, _ value: @autoclosure () -> String) { notes?.add(key, value()) }

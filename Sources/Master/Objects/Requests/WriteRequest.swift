@@ -1,4 +1,5 @@
-// A write on its way to the store. Kinds and admission change it and add to its transaction; they never write themselves.
+// A pending write, as admission plugins and kinds see it. They modify the object and add to its transaction, but never
+// write to the store themselves.
 import API
 import KVCore
 
@@ -10,12 +11,12 @@ package struct WriteRequest: Sendable {
     package var operation: Operation
     package var attributes: RequestAttributes
     package var kind: GroupVersionKind
-    /// The new object, decoded and defaulted; what admission changes. Null on delete.
+    /// The new object, decoded and defaulted, which admission may change. Null on delete.
     package var object: JSON
     /// The stored object; nil on create.
     package var old: JSON?
     package var isDryRun: Bool
-    /// Seconds since 1970, for timestamps.
+    /// The time of the write in seconds since 1970, for timestamps.
     package var now: Double
     package var fieldManager: String = ""
     /// Warnings for the client, each becomes a `Warning: 299` header.
@@ -39,7 +40,7 @@ package struct WriteRequest: Sendable {
     }
 }
 
-/// One cause of a 422 Invalid: upstream's reasons (`FieldValueRequired`, `FieldValueInvalid`, ...) and texts.
+/// One cause of a 422 Invalid, with upstream's reason (`FieldValueRequired`, `FieldValueInvalid`, ...) and message.
 package typealias FieldError = StatusCause
 
 extension WriteRequest {
@@ -58,8 +59,8 @@ extension WriteRequest {
         return attributes.name.isEmpty ? old?.name ?? "" : attributes.name
     }
 
-    /// The object's name in refusals. Where the server made the name, this is the client's prefix, so that a controller
-    /// that tries again and again records one event and not many.
+    /// The object's name in error messages. For a generated name this is the prefix, so that a controller's repeated
+    /// failures become one event.
     private var shownName: String {
         if hasMadeName { return object["metadata", "generateName"]?.string ?? "" }
         let name = objectName

@@ -1,5 +1,5 @@
-// When the parts of one write happened: begun, proposed to the store, committed. The handler of a request and the write
-// itself share this object; the journal of pods and the request's span are made of it. It decides nothing.
+// The timestamps of one write: started, proposed to the store, and committed. The request handler and the write share
+// this object. It is used only for `tern trace pod` and for tracing spans.
 import API
 import KVCore
 import Synchronization
@@ -7,7 +7,7 @@ import Tracing
 
 package final class WriteTimes: Sendable {
     package struct Marks: Sendable {
-        /// Of the last attempt, in seconds since 1970.
+        /// The time at which the last attempt was proposed, in seconds since 1970.
         package var proposed: Double?
         package var committed: Double?
         package var revision = Revision.zero
@@ -17,9 +17,9 @@ package final class WriteTimes: Sendable {
         package var consultedNanoseconds: Int64 = 0
     }
 
-    /// Seconds since 1970.
+    /// The time at which the request began, in seconds since 1970.
     package let began = Timestamp.nowSeconds()
-    /// The client's trace continues with this span; nil: the client sent no context, or requests are not traced.
+    /// The client's trace continues with this span; nil if the client sent no context, or requests are not traced.
     package let context: TraceContext?
     private let state = Mutex(Marks())
 

@@ -1,5 +1,5 @@
-// HorizontalPodAutoscalers of `autoscaling/v1` know one metric, the CPU. All other members of `autoscaling/v2` become
-// annotations, with the names that upstream gives it, so that a client of the old version loses nothing. Pure.
+// Converts HorizontalPodAutoscalers between `autoscaling/v1` and `v2`. Version 1 has only a CPU target, so all other
+// fields of v2 are kept in Kubernetes' standard annotations, and a v1 client loses nothing. No I/O.
 import API
 
 enum AutoscalerConversion {
@@ -7,7 +7,7 @@ enum AutoscalerConversion {
     private static let prefix = "autoscaling.alpha.kubernetes.io/"
     private static let cpuDefault: JSON = 80
 
-    /// v2 → v1.
+    /// Converts an autoscaler from v2 to v1.
     static func toFirst(_ given: JSON) -> JSON {
         var object = given
         object["apiVersion"] = "autoscaling/v1"
@@ -38,14 +38,14 @@ enum AutoscalerConversion {
         return object
     }
 
-    /// v1 → v2.
+    /// Converts an autoscaler from v1 to v2.
     static func toSecond(_ given: JSON) -> JSON {
         var object = given
         object["apiVersion"] = "autoscaling/v2"
         var annotations = given.annotations
         func take(_ name: String) -> JSON? {
             guard let text = annotations.removeValue(forKey: prefix + name) else { return nil }
-            // An annotation that is no valid JSON is dropped, as upstream does.
+            // An annotation that is no valid JSON is dropped, as Kubernetes does.
             do { return try JSON.parse(text) } catch { return nil }
         }
         var metrics = (take("metrics")?.elements ?? []).map { newMetric($0, "target") }
@@ -83,7 +83,7 @@ enum AutoscalerConversion {
         return type.prefix(1).lowercased() + type.dropFirst()
     }
 
-    /// `side` is `target` in a spec, `current` in a status.
+    /// Converts a metric to its v1 form. `side` is `target` in a spec, `current` in a status.
     private static func oldMetric(_ metric: JSON, _ side: String) -> JSON {
         let name = source(metric)
         guard var source = metric[name] else { return metric }

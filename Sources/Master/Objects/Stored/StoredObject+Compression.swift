@@ -1,14 +1,14 @@
 // Stored values with compressed JSON. Definitions of custom resources are large, mostly prose, and rarely read: a
 // compressed one takes about an eighth of the space in memory, in the log and on disk. Members that are older than the
 // format cannot read it, so it is written only once the store allows it. Damaged JSON is expanded to zeros, which no
-// reader takes for an object. Pure.
+// reader takes for an object. No I/O.
 import CDeflate
 import KVCore
 
 extension StoredObject {
     /// The format and the size of the JSON (4 bytes LE); the header of an uncompressed value follows.
     static let compressedHeaderBytes = 5
-    /// Smaller JSON is not worth the time.
+    /// The size from which JSON is compressed; smaller values are not worth the time.
     private static let compressedTextBytesMin = 2 << 10
     /// Bounds the memory that a damaged value can ask for.
     static let compressedTextBytesMax = 16 << 20

@@ -1,6 +1,6 @@
-// How an object lies in the store: a short header, then its JSON without kind, apiVersion and resourceVersion. Served
-// objects are gathered from prefix, digits and these bytes, without parsing: a list of 10,000 pods is a copy of
-// buffers. Pure. Reading bytes of an unknown format answers nil, it never traps.
+// The storage format of an API object: a short header, then its JSON without kind, apiVersion and resourceVersion.
+// Responses splice those three fields in without parsing, so a list of 10,000 pods is only buffer copies. An unknown
+// format gives nil and never traps. No I/O.
 import API
 import KVCore
 import NIOCore
@@ -19,15 +19,15 @@ package struct StoredObject: Sendable {
     private static let headerBytes = 9
     static let metadataStart = 12  // after `{"metadata":`
 
-    /// As they are stored.
+    /// The bytes as they are stored.
     package let bytes: [UInt8]
-    /// Where the JSON begins, or its compressed form.
+    /// The offset of the JSON, or of its compressed form.
     let start: Int
     /// The size of the JSON.
     package let textBytes: Int
-    /// Of the custom resource; "" when none was recorded.
+    /// The API version in which a custom resource was stored; empty if none was recorded.
     package let version: String
-    /// A webhook has brought the object into the version in which it is asked for.
+    /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
     let slot: Int
     let metadataEnd: Int
@@ -58,7 +58,7 @@ package struct StoredObject: Sendable {
         self.revision = revision
     }
 
-    /// Whether the JSON of a stored value stands in it as text.
+    /// Whether the JSON of a stored value is in it as text.
     package static func isPlainText(_ value: [UInt8]) -> Bool {
         value.first == format || value.first == versionedFormat
     }
@@ -67,7 +67,7 @@ package struct StoredObject: Sendable {
         Int(value[at]) | Int(value[at + 1]) << 8 | Int(value[at + 2]) << 16 | Int(value[at + 3]) << 24
     }
 
-    /// Bytes that `write` adds at most beside the stored ones.
+    /// The maximum number of bytes that `write` adds to the stored ones.
     package static let spliceBytesMax = 48
 
     /// Writes the object's members after an opening brace that the caller wrote (with its kind, or alone):
@@ -110,14 +110,14 @@ package struct StoredObject: Sendable {
         return tree.map { StoredForm.shown($0, as: kind) }
     }
 
-    /// The same as a version of its resource shows it now.
+    /// The object as the given version of its resource serves it now.
     package func tree(_ resource: ResourceSchema) -> JSON? {
         guard let tree = tree(resource.kind) else { return nil }
         guard let custom = resource.custom, !resource.isServedAsStored(self) else { return tree }
         return custom.converted(tree)
     }
 
-    /// `{"kind":...,"apiVersion":...,"metadata":...}`.
+    /// Writes the whole object: `{"kind":...,"apiVersion":...,"metadata":...}`.
     package func writeObject(_ kind: GroupVersionKind, into buffer: inout ByteBuffer, revision: Revision? = nil) {
         buffer.writeKind(kind.kind, kind.apiVersion)
         buffer.writeStaticString(",")
@@ -131,7 +131,7 @@ extension StoredObject {
         "deletionGracePeriodSeconds",
         "labels", "annotations", "ownerReferences", "finalizers", "managedFields"
     ]
-    /// Members of metadata as answers show them.
+    /// The order of the metadata's members in responses.
     package static let answerOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
 
     /// The value to store for an object; selfLink and resourceVersion are not kept. `version`: that of a custom
@@ -207,7 +207,7 @@ extension Int64 {
 extension ByteBuffer {
     mutating func writeDecimal(_ value: Int64) { value.withDecimalDigits { writeBytes($0) } }
 
-    /// `{"kind":"K","apiVersion":"V"` without a closing brace.
+    /// Writes `{"kind":"K","apiVersion":"V"`, without a closing brace.
     package mutating func writeKind(_ kind: String, _ apiVersion: String) {
         writeStaticString("{\"kind\":\"")
         writeString(kind)

@@ -1,9 +1,9 @@
-// The one place where bytes become trees and trees become bytes on their way through the API server.
+// The API server's single entry point for parsing JSON bytes into trees and serializing trees.
 import API
 import NIOCore
 
 package enum Wire {
-    /// Nil for anything that is no JSON.
+    /// Parses JSON; nil if it is invalid.
     package static func parse(_ buffer: ByteBuffer) -> JSON? {
         buffer.withUnsafeReadableBytes { parse(raw: $0) }
     }

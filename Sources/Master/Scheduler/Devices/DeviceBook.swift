@@ -1,5 +1,5 @@
-// Everything that the scheduler knows about devices: classes, pools by the nodes that reach them, claims, and which
-// device is in use. Devices of a decision that is not written yet count as used. Pure.
+// The scheduler's device inventory: classes, pools indexed by node, claims, and the devices in use. Devices that were
+// chosen but not yet written to a claim count as used. No I/O.
 
 import API
 
@@ -9,18 +9,18 @@ package struct DeviceBook: Sendable {
     private var slices: [String: DeviceSlice] = [:]
     /// Slices by pool.
     private var members: [PoolID: [String: DeviceSlice]] = [:]
-    /// Pools to build again before the next decision: their slices come in rows.
+    /// Pools to rebuild before the next decision. Rebuilding is deferred because slices arrive in bursts.
     private var stale: Set<PoolID> = []
     private var pools: [PoolID: DevicePool] = [:]
     /// Pools whose slices all belong to one node.
     private var local: [String: Set<PoolID>] = [:]
     private var shared: Set<PoolID> = []
-    /// Claims that use a device alone.
+    /// The number of claims that use each device exclusively.
     private var users: [DeviceID: Int] = [:]
     /// The capacity that claims take of a device that they share.
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var sharers: [DeviceID: Int] = [:]
-    /// By key of the claim: decided but not written yet.
+    /// The allocations that are decided but not written yet, by claim key.
     private var held: [String: Held] = [:]
     let selectors = SelectorCache()
 
@@ -69,7 +69,8 @@ extension DeviceBook {
         return old
     }
 
-    /// nil: the claim has its devices already.
+    /// Reserves a claim's devices until the allocation is written. `allocation` is nil if the claim already has its
+    /// devices.
     mutating func hold(_ claim: String, _ allocation: DeviceAllocation?, for podUID: String) {
         guard let allocation else { return }
         release(claim: claim)
@@ -81,7 +82,7 @@ extension DeviceBook {
         if let old = held.removeValue(forKey: claim) { count(old.allocation, by: -1) }
     }
 
-    /// Ends what was held for a pod; true when there was something.
+    /// Releases the devices that are held for a pod. Returns whether there were any.
     mutating func release(podUID: String) -> Bool {
         let keys = held.filter { $0.value.podUID == podUID }.keys
         for key in keys { release(claim: key) }
@@ -109,7 +110,7 @@ extension DeviceBook {
 
 // Slices.
 extension DeviceBook {
-    /// False when nothing changed.
+    /// Adds, replaces or removes a slice. Returns whether anything changed.
     mutating func set(slice name: String, _ slice: DeviceSlice?) -> Bool {
         let old = slices[name]
         if let old, let slice, old.uid == slice.uid, old.revision == slice.revision { return false }

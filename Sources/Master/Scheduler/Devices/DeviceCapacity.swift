@@ -1,14 +1,14 @@
-// Capacity of devices that several claims share: how much a request takes, after the rounding that the driver asks for.
-// Pure.
+// Consumable capacity of devices that several claims share: computes how much a request consumes, after the rounding
+// that the driver's policy requires. No I/O.
 
 import API
 
 /// One capacity of a device.
 struct DeviceCapacity: Sendable {
     var value: Quantity
-    /// The share of a claim that does not say how much; nil: all.
+    /// The amount for a claim that specifies none; nil for the whole capacity.
     var fallback: Quantity?
-    /// Allowed amounts, in ascending order; empty: no list.
+    /// The allowed amounts in ascending order; empty if the policy has no such list.
     var values: [Quantity]
     var range: Range?
 

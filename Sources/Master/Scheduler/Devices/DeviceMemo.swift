@@ -1,19 +1,19 @@
-// The findings of one decision about devices: those that serve the pod on each node. It also bounds the decision: a
-// search that tries every combination ends after so many steps.
+// Per-decision state of the device search: the devices found for the pod on each node, and a step budget that ends a
+// search with too many combinations.
 
 import Synchronization
 
 /// Why devices cannot be chosen.
 struct DeviceProblem: Error, Sendable {
     var message: String
-    /// Other nodes may still have devices; without this the request itself is at fault, and no node takes the pod.
+    /// Whether the problem concerns only this node. Otherwise the request itself is at fault, and no node fits.
     var isLocal = false
     /// The search on this node has looked at as many devices as it may.
     var isOutOfTime = false
 }
 
 final class DeviceMemo: Sendable {
-    /// Devices that one decision looks at, over all nodes: well below a second.
+    /// The limit on the devices that one decision examines on all nodes together. It takes well below a second.
     static let stepsMax = 200_000
     /// The part of the remaining steps that one node gets at least: one with many devices leaves enough for the others.
     private static let nodePart = 4
@@ -22,7 +22,7 @@ final class DeviceMemo: Sendable {
 
     private struct State {
         var steps = stepsMax
-        /// Nodes that were not searched yet.
+        /// The number of nodes that have not been searched yet.
         var nodes: Int
         /// The steps that are left for each node whose search has begun.
         var shares: [String: Int] = [:]
@@ -43,7 +43,7 @@ final class DeviceMemo: Sendable {
     }
     private let state: Mutex<State>
 
-    /// `nodes`: how many there are in all.
+    /// `nodes` is the total number of nodes.
     init(nodes: Int) { state = Mutex(State(nodes: nodes)) }
 
     func spend(_ steps: Int, on node: String) throws(DeviceProblem) {

@@ -1,4 +1,4 @@
-// A pool: all slices of its newest generation, checked once when one of them changes.
+// A device pool: the ResourceSlices of its newest generation. It is validated once, whenever one of them changes.
 
 import API
 
@@ -24,14 +24,14 @@ final class DevicePool: Sendable {
 
     let id: PoolID
     let health: Health
-    /// By name: the order in which devices are tried, so that a driver can prefer some.
+    /// The slices, sorted by name. Devices are tried in this order, so that a driver can prefer some.
     let slices: [DeviceSlice]
-    /// By set and name.
+    /// The shared counters, by counter set and counter name.
     let counters: [String: [String: Quantity]]
-    /// Devices that need time before a pod can use them are tried last.
+    /// Whether the pool has devices that need time before a pod can use them. These are tried last.
     let isSlow: Bool
 
-    /// `slices`: all of one pool, of any generation.
+    /// `slices` are all slices of the pool, of any generation.
     init(_ id: PoolID, _ slices: [DeviceSlice]) {
         self.id = id
         let newest = slices.map(\.generation).max() ?? 0

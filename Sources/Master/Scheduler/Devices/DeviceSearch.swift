@@ -1,6 +1,5 @@
-// Finds devices on one node for a pod's claims: tries one device after the other for each request, and goes back when a
-// later request finds none. The first solution counts, so the order of pools, slices and devices is the order of
-// preference. It tries combinations, never the same devices in another order.
+// Finds devices for a pod's claims on one node, by backtracking search. The first solution wins, so the order of pools,
+// slices and devices is the order of preference. It tries combinations, not permutations.
 
 import API
 import CEL
@@ -16,13 +15,13 @@ struct DeviceChoice: Sendable {
 }
 
 struct DeviceSearch {
-    /// Upstream's limit for the devices of one claim.
+    /// Kubernetes' limit for the devices of one claim.
     static let devicesMax = 32
 
     private enum Outcome {
         case found
         case none
-        /// Every way on would give a claim more devices than it can have.
+        /// Every remaining option would give a claim more devices than it may have.
         case tooMany
     }
 
@@ -32,7 +31,7 @@ struct DeviceSearch {
         /// Selectors of the class, then those of the request.
         var selectors: [(place: String, selector: DeviceSelector)]
         var count: Int
-        /// For a request for all devices: these.
+        /// The devices to allocate, if the request asks for all matching devices.
         var all: [SchedulingDevice]?
     }
 
@@ -47,7 +46,7 @@ struct DeviceSearch {
     private var pools: [PoolID: DevicePool] = [:]
     private var choices: [[DeviceChoice]]
     private var groups: [[DeviceGroup]]
-    /// Devices chosen so far, by the places of the claims.
+    /// The devices chosen so far, each with the indexes of its claims.
     private var taken: [DeviceID: [Int]] = [:]
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var counters = CounterBook()
@@ -180,7 +179,8 @@ extension DeviceSearch {
         return isTooMany ? .tooMany : .none
     }
 
-    /// Chooses the rest of a request's devices, `from` this candidate on, and serves what comes after it.
+    /// Chooses the remaining devices of a request, starting at candidate `from`, and then serves the following
+    /// requests.
     private mutating func choose(
         _ plan: Plan, _ claim: Int, _ request: Int, already: Int, from: Int
     ) throws(DeviceProblem) -> Outcome {
@@ -188,7 +188,7 @@ extension DeviceSearch {
         if already >= plan.count { return try serve(claim: claim, request: request + 1) }
         if choices[claim].count + plan.count - already > Self.devicesMax { return .tooMany }
         if let all = plan.all {
-            // Each way to serve the requests before this one leads here.
+            // Every solution for the preceding requests reaches this point.
             try memo.spend(1, on: node.name)
             guard take(all[already], plan, claim) else { return .none }
             let outcome = try choose(plan, claim, request, already: already + 1, from: 0)

@@ -1,24 +1,23 @@
-// Required pod affinity and anti-affinity, counted once for a pod over all nodes; a node then needs a few lookups. A
-// what-if changes the counts by one pod.
+// The filter for required pod affinity and anti-affinity. Matching pods are counted once per decision over all nodes,
+// so checking a node takes a few lookups. Preemption can adjust the counts to simulate adding or removing a pod.
 
 import API
 
-/// How many pods that attract or repel one pod stand in each domain. A domain is a label of nodes and one of its
-/// values.
+/// The number of pods in each topology domain that attract or repel one pod. A domain is one value of a node label.
 package struct AffinityCounts: Sendable {
-    /// By the value of one label.
+    /// Numbers of pods by the value of one topology label.
     private typealias Counts = [String: Int]
     private let terms: [PodTerm]
     private let antiTerms: [PodTerm]
-    /// For each affinity term: pods that match all of them.
+    /// For each affinity term, the counts of the pods that match all affinity terms.
     private var wanted: [Counts]
-    /// Pods that match all affinity terms and stand in a domain.
+    /// The number of pods that match all affinity terms and are in a domain.
     private var attracting = 0
-    /// For each anti-affinity term: pods that match it.
+    /// For each anti-affinity term, the counts of the pods that match it.
     private var unwanted: [Counts]
-    /// By label: pods whose own anti-affinity matches this pod.
+    /// The counts of the pods whose own anti-affinity matches this pod, by topology label.
     private var forbidden: [String: Counts] = [:]
-    /// The pod matches its own terms: the first of a group that wants to be together may go anywhere.
+    /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
     private let matchesItself: Bool
 
     init(_ pod: SchedulingPod, _ snapshot: Snapshot) {
@@ -53,10 +52,10 @@ package struct AffinityCounts: Sendable {
         }
     }
 
-    /// No term concerns this pod.
+    /// Whether no term concerns this pod.
     var isTrivial: Bool { terms.isEmpty && antiTerms.isEmpty && forbidden.isEmpty }
 
-    /// Another pod came to a node or left it.
+    /// Updates the counts when `other` is added to a node or removed from it.
     mutating func change(
         _ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode,
         _ namespaceLabels: [String: [String: String]], by sign: Int
@@ -114,7 +113,8 @@ package struct AffinityCounts: Sendable {
 }
 
 extension Snapshot {
-    /// Where the pods of a group stand, by the value of a label of the nodes.
+    /// Calls `body` for each node with pods of the group, with the node's value of the label `key` and the number of
+    /// pods.
     func eachDomain(of key: String, _ group: PodGroup, _ body: (_ value: String, _ pods: Int) -> Void) {
         for (slot, count) in group.places {
             if let value = slots[slot].view.labels[key] { body(value, count) }

@@ -1,12 +1,13 @@
-// The filters: each says whether one node may take one pod, and if not, in upstream's words, why. They run in
-// upstream's order and the first refusal counts, since messages and events show it. Pure functions over a snapshot.
+// The scheduler's filters. Each decides whether a node can run a pod, and if not gives kube-scheduler's reason. They
+// run in kube-scheduler's order and the first refusal wins, because events show it. They are pure functions over a
+// snapshot.
 
 import API
 
 /// Why a node was refused.
 package struct Refusal: Sendable, Hashable {
     package var reasons: [String]
-    /// Removing other pods from the node would not help.
+    /// Whether the node would not fit even after other pods were removed from it.
     package var isHopeless: Bool
     /// The pod itself is at fault: no other node is tried.
     package var isFault = false
@@ -30,7 +31,7 @@ package struct Refusal: Sendable, Hashable {
     }
 }
 
-/// Upstream's words. Thousands of nodes share them.
+/// The message, worded as in Kubernetes. Thousands of nodes share them.
 extension Refusal {
     static let unschedulable = Refusal("node(s) were unschedulable", isHopeless: true)
     static let untolerated = Refusal("node(s) had untolerated taint(s)", isHopeless: true)
@@ -68,22 +69,23 @@ package struct Cycle: Sendable {
     /// Why no node can take the pod now; "" when some may.
     var problem: String { volumes.problem.isEmpty ? devices?.problem ?? "" : volumes.problem }
 
-    /// The refusal of a node; its state is not looked at where its free resources alone decide.
+    /// The reason why a node does not fit the pod; nil if it does. Its full state is not read if its free resources
+    /// decide.
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
         let room = snapshot.rooms[slot]
         guard pod.isCounted && room.isOpen && room.takes(pod.requests) else { return refusal(of: snapshot.slots[slot]) }
         return isIndifferent ? nil : wishes(snapshot.slots[slot])
     }
 
-    /// A what-if: another pod came to the node, or left it. Good for questions about this node only.
+    /// Simulates adding a pod to the node or removing one. The result is valid only for checks of this node.
     mutating func change(_ other: SchedulingPod, on node: SchedulingNode, by sign: Int) {
         guard !isIndifferent || other.constraints != nil else { return }
         affinity.change(pod, other, on: node, namespaceLabels, by: sign)
         for i in spread.indices { spread[i].change(pod, other, on: node, by: Int64(sign)) }
     }
 
-    /// The first refusal of a node, nil when it may take the pod. Pods of the same or higher priority that wait for
-    /// room there count as if they had come; then the node must do without them too, since they may go elsewhere.
+    /// The first reason why the node cannot run the pod; nil if it can. The node must pass both with and without the
+    /// nominated pods of equal or higher priority, because these may end up elsewhere.
     func refusal(of node: NodeState) -> Refusal? {
         let rivals = node.nominees.filter { $0.priority >= pod.priority && $0.key != pod.key }
         if !rivals.isEmpty {

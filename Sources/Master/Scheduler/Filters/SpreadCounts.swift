@@ -1,5 +1,5 @@
-// The hard topology spread constraints of a pod, counted once: how many matching pods stand in each domain. A what-if
-// changes the counts by one pod.
+// The filter for hard topology spread constraints. The matching pods in each domain are counted once per decision.
+// Preemption can adjust the counts to simulate adding or removing a pod.
 
 import API
 
@@ -57,7 +57,7 @@ package struct SpreadCounts: Sendable {
         }
     }
 
-    /// Another pod came to a node that may take `pod`, or left it.
+    /// Updates the counts when `other` is added to a node that may take `pod`, or removed from it.
     mutating func change(_ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode, by sign: Int64) {
         guard other.namespace == pod.namespace, constraint.counts(other), constraint.includes(node, for: pod),
             let value = node.labels[constraint.topologyKey]
@@ -82,7 +82,7 @@ extension Spread {
         return node.taints.allSatisfy { $0.effect == "PreferNoSchedule" || pod.tolerates($0) }
     }
 
-    /// Whether another pod counts. An empty selector counts none, as upstream has it.
+    /// Whether another pod counts. An empty selector counts none, as Kubernetes has it.
     func counts(_ other: SchedulingPod) -> Bool {
         !other.isBeingDeleted && selector.requirements?.isEmpty == false && selector.matches(other.labels)
     }

@@ -1,10 +1,10 @@
-// Scores that look at the pods already there: spreading over nodes and zones, preferred affinity to other pods.
+// Scores that depend on the pods already on a node: spreading over nodes and zones, and preferred pod affinity.
 
 import API
 
 extension Scores {
-    /// Soft constraints of the pod; without any, pods of one controller spread over hosts and zones (upstream's
-    /// default).
+    /// Scores nodes by the pod's soft spread constraints. Without any constraints, pods of one controller spread over
+    /// hosts and zones (Kubernetes' default).
     func spreading() -> [Int64]? {
         let all = pod.constraints?.spread ?? []
         guard !all.isEmpty else { return siblings() }
@@ -37,7 +37,7 @@ extension Scores {
         return Self.inverted(penalties, takesPart)
     }
 
-    /// Pods of the same controller: a host counts with a skew of 3, a zone with one of 5.
+    /// Scores nodes by the pods of the same controller, with a maximum skew of 3 for hosts and 5 for zones.
     private func siblings() -> [Int64]? {
         guard !pod.controllerUID.isEmpty, let siblings = snapshot.siblings[pod.controllerUID] else { return nil }
         var byZone: [Int: Int64] = [:]
@@ -81,7 +81,7 @@ extension Scores {
         return whole * 0.693147180559945 + 2 * (y + y * y * y / 3 + y * y * y * y * y / 5)
     }
 
-    /// Preferred affinity of the pod, and what the pods already there prefer about it.
+    /// Scores nodes by the pod's preferred affinities, and by those of the pods that are already there.
     func neighbours() -> [Int64]? {
         let mine = pod.constraints.map { $0.preferredAffinity + $0.preferredAntiAffinity } ?? []
         guard !mine.isEmpty || snapshot.groups.hasConcerned else { return nil }

@@ -1,12 +1,12 @@
-// The scores: among the nodes that may take a pod, which is best? Each plugin gives 0...100 a node, weighted as
-// upstream. Pure; ties are broken by the caller's random numbers.
+// Scores the feasible nodes for a pod. Each plugin gives a node 0 to 100 points, weighted as in kube-scheduler. The
+// caller breaks ties randomly. No I/O.
 
 import API
 
 /// Scores of the feasible nodes for one pod.
 struct Scores {
     let pod: SchedulingPod
-    /// Slots of the snapshot.
+    /// The nodes to score, as slots of the snapshot.
     let nodes: [Int]
     let snapshot: Snapshot
 
@@ -32,7 +32,7 @@ struct Scores {
         return total
     }
 
-    /// Least allocated and balance, one each.
+    /// The plugins LeastAllocated and BalancedAllocation, each with weight 1.
     private func resources() -> [Int64] {
         let cpu = pod.scoredCPU
         let memory = pod.scoredMemory
@@ -59,7 +59,7 @@ struct Scores {
         used > room ? 0 : (room &- used) &* 100 / room
     }
 
-    /// How much the pod evens out the use of processor and memory: 75 when it changes nothing.
+    /// How much the pod evens out the use of CPU and memory: 75 when it changes nothing.
     private func balance(_ room: NodeRoom) -> Int64 {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
@@ -71,7 +71,7 @@ struct Scores {
         return 50 + (50 + evenness(pod.requests.milliCPU, pod.requests.memory) - evenness(0, 0)) / 2
     }
 
-    /// Fewer taints of effect PreferNoSchedule that the pod does not tolerate are better.
+    /// Scores nodes by their untolerated PreferNoSchedule taints; fewer are better.
     private func tolerance() -> [Int64]? {
         guard nodes.contains(where: { snapshot.rooms[$0].isAvoided }) else { return nil }
         let counts = nodes.map { slot in
@@ -91,8 +91,8 @@ struct Scores {
             })
     }
 
-    /// Images that the node has already: big ones count, very big ones not more. An image that few nodes have counts
-    /// less, so that not all pods follow the first.
+    /// Scores the images that a node already has, by size up to a cap. An image that few nodes have counts less, so
+    /// that pods do not all follow the first one.
     private func images() -> [Int64]? {
         let low: Int64 = 23 << 20
         let high = (1000 << 20) * Int64(max(1, pod.images.count))
@@ -109,7 +109,7 @@ struct Scores {
         return sums.map { (min(max($0, low), high) - low) * 100 / (high - low) }
     }
 
-    /// To 0...100 by the greatest.
+    /// Scales the scores to 0...100, relative to the greatest.
     static func normalized(_ scores: [Int64], reversed: Bool = false) -> [Int64] {
         let greatest = scores.max() ?? 0
         guard greatest > 0 else { return scores.map { _ in reversed ? 100 : 0 } }

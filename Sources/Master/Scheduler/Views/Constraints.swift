@@ -1,5 +1,5 @@
-// Where a pod wants to be: node selectors, affinity to nodes and pods, spreading. Parsed once when the pod is
-// projected.
+// A pod's placement constraints: node selector, node and pod affinity, and topology spread. They are parsed once, when
+// the pod enters the scheduler's cache.
 
 import API
 
@@ -7,7 +7,7 @@ import API
 package struct PodTerm: Sendable, Hashable {
     package var selector: MatchSelector
     package var namespaces: Set<String>
-    /// nil: only `namespaces` count.
+    /// Selects namespaces in addition to `namespaces`; nil selects none.
     package var namespaceSelector: MatchSelector?
     package var topologyKey: String
 
@@ -60,7 +60,7 @@ package struct Spread: Sendable {
 /// Everything that narrows or weighs the choice of a node.
 package struct Constraints: Sendable {
     package var nodeSelector: [String: String]
-    /// One of these must match; nil: any node will do.
+    /// The required node affinity, of which one term must match; nil allows any node.
     package var nodeTerms: [NodeTerm]?
     package var preferredNodes: [Weighted<NodeTerm>]
     package var affinity: [PodTerm]
@@ -69,7 +69,7 @@ package struct Constraints: Sendable {
     package var preferredAntiAffinity: [Weighted<PodTerm>]
     package var spread: [Spread]
 
-    /// nil when the pod has none.
+    /// Reads a pod's node selector, affinities and spread constraints; nil if it has none.
     init?(_ spec: JSON, namespace: String, labels: [String: String]) {
         let wishes = spec["affinity"] ?? .null
         nodeSelector = spec["nodeSelector"]?.stringMap ?? [:]

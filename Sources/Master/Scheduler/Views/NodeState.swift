@@ -1,9 +1,9 @@
-// One node of a snapshot: everything about it, and beside that its room as plain numbers, over which most decisions run
-// without touching anything else.
+// The scheduler's state of one node. `NodeState` has the details. `NodeRoom` has only the resource totals as plain
+// numbers, which is all that most decisions read.
 
 import API
 
-/// A node and what is on it.
+/// A node and the pods on it.
 package struct NodeState: Sendable {
     package internal(set) var view: SchedulingNode
     /// Whether the API server shows the node; pods may name one that it does not.
@@ -11,7 +11,7 @@ package struct NodeState: Sendable {
     package private(set) var pods: [String: SchedulingPod] = [:]
     private(set) var requested = Resources()
     private(set) var ports: [HostPort] = []
-    /// Pods that wait for room here which a preemption makes.
+    /// Nominated pods, which wait for a preemption on this node.
     var nominees: [SchedulingPod] = []
 
     init(view: SchedulingNode) { self.view = view }
@@ -43,10 +43,10 @@ struct NodeRoom: Sendable {
     private(set) var usedMemory: Int64 = 0
     private(set) var usedStorage: Int64 = 0
     private(set) var usedPods: Int64 = 0
-    /// For scores a pod that asks for nothing counts as a small one.
+    /// The requested CPU as scoring counts it: a pod without a request counts as a small one.
     private(set) var scoredCPU: Int64 = 0
     private(set) var scoredMemory: Int64 = 0
-    /// -1: none.
+    /// The number of the node's zone; -1 if it has none.
     private(set) var zone = -1
     /// No taint, cordon or nominated pod restricts the node: only its free resources decide.
     private(set) var isOpen = false

@@ -1,5 +1,5 @@
-// Pods that look the same to others: the replicas of one set. Questions about neighbours are answered once for all of
-// them, so that a decision costs by the number of sets, not by that of pods.
+// Groups pods that have the same labels and affinity, such as the replicas of a ReplicaSet. Affinity and spread checks
+// run once per group, so their cost depends on the number of workloads, not of pods.
 
 import API
 
@@ -33,11 +33,11 @@ struct PodProfile: Sendable, Hashable {
     func hash(into hasher: inout Hasher) { hasher.combine(hash) }
 }
 
-/// Equal pods and where they stand.
+/// Equivalent pods, and the nodes that they are on.
 struct PodGroup: Sendable {
-    /// Any of them.
+    /// Any one of the group's pods.
     var sample: SchedulingPod
-    /// How many, by slot of the node.
+    /// The number of the group's pods, by node slot.
     var places: [Int: Int] = [:]
 }
 
@@ -83,7 +83,7 @@ struct PodGroups: Sendable {
         for i in concerned { if let group = groups[i] { body(group) } }
     }
 
-    /// Walks over the groups in some namespaces, nil: in all.
+    /// Calls `body` for the groups in the given namespaces, or in all if that is nil.
     func each(in namespaces: Set<String>?, _ body: (PodGroup) -> Void) {
         guard let namespaces else {
             for case let group? in groups { body(group) }

@@ -1,5 +1,5 @@
-// Claims, volumes and storage classes as the scheduler keeps them: small views instead of whole trees, so that equal
-// views mean that nothing changed that scheduling looks at.
+// The scheduler's views of PersistentVolumeClaims, PersistentVolumes and StorageClasses. They hold only the fields that
+// scheduling reads, so equal views mean that nothing relevant has changed.
 
 import API
 
@@ -10,7 +10,7 @@ package struct SchedulingClaim: Sendable, Hashable {
     var isBound: Bool
     var isLost: Bool
     var isBeingDeleted: Bool
-    /// Only one pod may use it at a time.
+    /// Whether only one pod may use the claim at a time.
     var isExclusive: Bool
     /// The node that was chosen for it before.
     var selectedNode: String
@@ -48,9 +48,9 @@ package struct SchedulingVolume: Sendable, Hashable {
     var modes: Set<String>
     var volumeMode: String
     var labels: [String: String]
-    /// nil: every node reaches it.
+    /// The volume's node affinity; nil if every node can reach it.
     var places: [NodeTerm]?
-    /// Of a CSI driver's volume.
+    /// The attachment that the volume needs, if it belongs to a CSI driver.
     var attachment: AttachedShare?
 
     package init(_ tree: JSON) {
@@ -83,11 +83,11 @@ package struct SchedulingVolume: Sendable, Hashable {
 
 /// A storage class.
 package struct SchedulingStorageClass: Sendable, Hashable {
-    /// Its volumes are made, or chosen, when the first pod has a node.
+    /// Whether its volumes are created or chosen only once the first pod has a node (`WaitForFirstConsumer`).
     var waits: Bool
     var provisions: Bool
     var provisioner: String
-    /// Labels of nodes where volumes can be made; any of them, none: everywhere.
+    /// The topologies in which volumes can be created; a node must match one. Empty for everywhere.
     var places: [[MatchExpression]]
 
     package init(_ tree: JSON) {
@@ -111,13 +111,13 @@ package struct SchedulingStorageClass: Sendable, Hashable {
 /// One of the volumes that a driver can attach to a node.
 struct AttachedShare: Sendable, Hashable {
     var driver: String
-    /// The driver's name of the volume, or the claim as long as it has none.
+    /// The driver's name for the volume, or the claim's while it has no volume.
     var volume: String
 }
 
 /// The numbers of volumes that drivers can attach to a node; from its CSINode.
 package struct AttachLimits: Sendable, Hashable {
-    /// By driver; one without a limit is missing.
+    /// The attachment limit by driver. Drivers without a limit have no entry.
     var counts: [String: Int] = [:]
 
     package init(_ tree: JSON) {
@@ -132,9 +132,9 @@ package struct AttachLimits: Sendable, Hashable {
 /// CSIStorageCapacity.
 package struct VolumeRoom: Sendable, Hashable {
     var className: String
-    /// The largest volume; nil: unknown, so none.
+    /// The size of the largest volume that can be created; nil if it is unknown, which allows none.
     var largest: Quantity?
-    /// nil: no node reaches it.
+    /// The nodes that can reach this storage; nil if none can.
     var nodes: MatchSelector?
 
     package init(_ tree: JSON) {
@@ -144,20 +144,20 @@ package struct VolumeRoom: Sendable, Hashable {
     }
 }
 
-/// All of them, by key.
+/// The claims, volumes, storage classes and driver limits that scheduling needs, by key.
 package struct VolumeBook: Sendable {
     package var claims: [String: SchedulingClaim] = [:]
     package var volumes: [String: SchedulingVolume] = [:]
     package var classes: [String: SchedulingStorageClass] = [:]
-    /// By node.
+    /// The attachment limits by node.
     package var limits: [String: AttachLimits] = [:]
     package var rooms: [String: VolumeRoom] = [:]
-    /// Drivers, and whether they say how much room they have.
+    /// Whether each driver reports its storage capacity.
     package var drivers: [String: Bool] = [:]
-    /// Pods on nodes that use a claim.
+    /// The number of scheduled pods that use each claim.
     private(set) var users: [String: Int] = [:]
 
-    /// The share of a driver's limit that a claim takes; nil: no driver attaches its volume.
+    /// The share of a driver's limit that a claim takes; nil if no driver attaches its volume.
     func share(of claim: String) -> AttachedShare? {
         guard let found = claims[claim] else { return nil }
         if !found.volumeName.isEmpty { return volumes[found.volumeName]?.attachment }

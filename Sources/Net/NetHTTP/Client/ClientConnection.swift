@@ -1,6 +1,6 @@
-// The border between the pool and a connection of either version. A connection lives on its event loop; the pool only
-// keeps handles. A call may arrive long after the connection was closed, since the pool's thread can be interrupted
-// between its choice and `execute`: the connection must never drop it, but give it back.
+// The interface between the HTTP client's pool and an HTTP/1.1 or HTTP/2 connection. A connection lives on its event
+// loop, and the pool keeps only handles. So a call may arrive after the connection has closed; the connection must then
+// return the call to the pool, never drop it.
 import NIOCore
 
 /// A pooled connection as the pool sees it.
@@ -16,7 +16,7 @@ package protocol ClientConnectionOwner: AnyObject, Sendable {
     func released(_ connection: any ClientConnection)
     /// The connection takes no more calls.
     func retired(_ connection: any ClientConnection)
-    /// HTTP/2: how many streams the peer allows.
+    /// Reports how many HTTP/2 streams the peer allows.
     func learned(_ connection: any ClientConnection, streamsMax: Int)
     /// The call could not be completed before its response began.
     func failed(_ call: ClientCall, _ error: HTTPClientError, wasSent: Bool)

@@ -1,5 +1,5 @@
-// Makes one connection: name, TCP or Unix socket, tunnel through a relay, TLS handshake with ALPN, all within one time
-// limit. It must never leave a channel open when it reports a failure.
+// Opens one client connection within one timeout: name resolution, TCP or Unix socket, an optional tunnel through a
+// relay, and the TLS handshake with ALPN. It never leaves a channel open after a failure.
 import NIOCore
 import NIOPosix
 import NIOSSL
@@ -12,7 +12,7 @@ struct DialKey: Hashable, Sendable {
     let tls: ClientTLS?
     /// Offer HTTP/1.1 only.
     let http1Only: Bool
-    /// Requests that come after a new identity take connections that show it.
+    /// The generation of the client's TLS identity, so that requests after a change use connections with the new one.
     private let identity: Int
 
     init(endpoint: HTTPEndpoint, tls: ClientTLS?, http1Only: Bool) {
@@ -61,7 +61,8 @@ struct Dialer: Sendable {
             switch result {
             case .failure(let error):
                 handshake.fail(error)
-                let target = key.endpoint.unixPath ?? key.endpoint.authority
+                let proxy = key.endpoint.proxy.map { "proxy \($0)" }
+                let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
                 completion(.failure(.connect("\(target): \(brief(error))", errno: errnoCode(of: error))))
             case .success(let channel):
                 SocketKeepAlive.enable(on: channel)
@@ -86,7 +87,8 @@ struct Dialer: Sendable {
         return bootstrap.connect(host: host, port: port)
     }
 
-    /// With a relay: TLS to the relay and the tunnel first; the rest of the pipeline follows inside.
+    /// Sets up a new channel. With a relay, TLS to the relay (if any) and the tunnel come first, and the rest of the
+    /// pipeline runs inside the tunnel.
     private func prepare(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
@@ -94,20 +96,21 @@ struct Dialer: Sendable {
         guard let route = key.endpoint.via, let relay = route.relay else {
             return try secure(channel, key, handshake, configure)
         }
-        let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandler(try relay.tls.makeHandler(host: relay.host, alpn: ["http/1.1"]))
-        try pipeline.addHandler(
-            ClientNegotiation(handshake: handshake) { channel, _ in
-                let tunnel = TunnelHandler(target: route.authority) { outcome in
-                    do {
-                        try outcome.get()
-                        try secure(channel, key, handshake, configure)
-                    } catch {
-                        handshake.fail(error)
-                    }
+        let openTunnel: @Sendable (any Channel) throws -> Void = { channel in
+            let tunnel = TunnelHandler(target: route.authority, authorization: relay.authorization) { outcome in
+                do {
+                    try outcome.get()
+                    try secure(channel, key, handshake, configure)
+                } catch {
+                    handshake.fail(error)
                 }
-                try channel.pipeline.syncOperations.addHandler(tunnel)
-            })
+            }
+            try channel.pipeline.syncOperations.addHandler(tunnel)
+        }
+        guard let tls = relay.tls else { return try openTunnel(channel) }
+        let pipeline = channel.pipeline.syncOperations
+        try pipeline.addHandler(try tls.makeHandler(host: relay.host, alpn: ["http/1.1"]))
+        try pipeline.addHandler(ClientNegotiation(handshake: handshake) { channel, _ in try openTunnel(channel) })
     }
 
     private func secure(
@@ -165,7 +168,7 @@ private func errnoCode(of error: any Error) -> Int32? {
     return (cause as? IOError)?.errnoCode
 }
 
-/// Waits for a TLS handshake of the client and installs what comes behind it. A failure fails the whole dial.
+/// Waits for the client's TLS handshake and then installs the rest of the pipeline. A failure fails the whole dial.
 private final class ClientNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let handshake: EventLoopPromise<Void>

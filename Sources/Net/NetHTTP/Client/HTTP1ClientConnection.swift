@@ -1,6 +1,5 @@
-// One HTTP/1.1 connection of a client: one call at a time. Reads on while the caller takes the body, and while idle,
-// to notice the server's close. Confined to its event loop behind a handle. It must never be reused when the framing
-// is in doubt.
+// One HTTP/1.1 client connection, which carries one call at a time. It keeps reading while idle, to notice when the
+// server closes. Its state is confined to its event loop. It is never reused if the message framing is in doubt.
 import NIOCore
 import NIOHTTP1
 
@@ -9,7 +8,7 @@ package final class HTTP1ClientConnection: ClientConnection {
     let channel: any Channel
     private let handler: NIOLoopBound<HTTP1ClientHandler>
 
-    /// On the channel's event loop.
+    /// Must be called on the channel's event loop.
     package init(
         channel: any Channel, owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration
     ) throws {
@@ -118,7 +117,8 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
         return context.writeAndFlush(wrapOutboundOut(piece.map { .body(.byteBuffer($0)) } ?? .end(nil)))
     }
 
-    /// The server waits for the rest of a body that does not come: only the end of the connection tells it.
+    /// Closes the connection after an upload failed. That is the only way to tell the server that the rest of the body
+    /// will not come.
     private func uploadBroke(_ call: ClientCall) {
         if self.call === call { context?.close(promise: nil) }
     }

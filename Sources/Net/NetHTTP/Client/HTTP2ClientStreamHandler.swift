@@ -1,5 +1,5 @@
-// One call on its HTTP/2 stream. Reading follows the caller: when the body buffer is full, no window updates are
-// sent. Confined to the event loop. It must never report a call twice.
+// The channel handler of one HTTP/2 client call. It applies backpressure: when the body buffer is full, it sends no
+// window updates. It is confined to the event loop, and reports a call only once.
 import NIOCore
 import NIOHPACK
 import NIOHTTP1
@@ -79,7 +79,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
         }
     }
 
-    /// `:authority` comes from the Host header, which may stand anywhere.
+    /// Moves the pseudo headers to the front. `:authority` comes from the Host header, which may be anywhere.
     private func sortedPseudoFirst(_ fields: HPACKHeaders) -> HPACKHeaders {
         var sorted = HPACKHeaders()
         for (name, value, _) in fields where name.hasPrefix(":") { sorted.add(name: name, value: value) }

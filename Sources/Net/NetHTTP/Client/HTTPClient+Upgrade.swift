@@ -1,12 +1,12 @@
-// Connections that stop being HTTP: WebSocket, `Upgrade`, CONNECT, and plain dialling. Each has a connection of its
-// own that belongs to the caller. It must never return a connection whose answer was not read.
+// Client connections that leave HTTP: WebSocket, `Upgrade`, CONNECT, and raw TCP or TLS. Each is a new, unpooled
+// connection that the caller owns. It is returned only after the server's response has been read.
 import NIOCore
 import NIOHTTP1
 import NetPKI
 import Synchronization
 
 extension HTTPClient {
-    /// Opens a WebSocket on a connection of its own. A refusal throws `.refused`.
+    /// Opens a WebSocket on its own connection. Throws `.refused` if the server declines.
     package func webSocket(
         _ request: HTTPClientRequest, protocols: [String] = []
     ) async throws(HTTPClientError) -> WebSocketConnection {
@@ -55,7 +55,7 @@ extension HTTPClient {
         }
     }
 
-    /// Dials a connection of its own and waits for its answer within the time limit.
+    /// Dials its own connection and waits for its answer within the time limit.
     private func own<T: Sendable>(
         _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ answer: OneAnswer<T>,
         _ configure: @escaping @Sendable (any Channel) throws -> Void
@@ -131,7 +131,7 @@ final class OneAnswer<T: Sendable>: Sendable {
     }
 }
 
-/// Sends the upgrade request, and either passes the connection on or collects the refusal.
+/// Sends the upgrade request, and either passes the connection on or collects the error response.
 final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundOut = HTTPClientRequestPart
@@ -194,7 +194,7 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
         status == 101 || (request.method == "CONNECT" && (200..<300).contains(status))
     }
 
-    /// After the head's end part, so that only bytes follow.
+    /// Switches the channel to raw bytes. Called after the response's end part, so that only raw bytes follow.
     private func takeOver(_ context: ChannelHandlerContext, _ head: HTTPResponseHead) {
         isUpgraded = true
         do {

@@ -1,6 +1,6 @@
-// The connections of one destination as a value: which are idle, which can take one more stream, which calls wait, when
-// to dial. Pure; the client carries out the steps that it returns. It must never dial above its limit, or leave a call
-// waiting that nothing will wake.
+// The connection pool of one destination, without I/O: which connections are idle or have room for a stream, which
+// calls wait, and when to dial. It returns steps for the client to carry out. It never dials beyond its limit, and
+// never leaves a call waiting with nothing to wake it.
 
 struct HostPool {
     struct HTTP2Entry {
@@ -24,7 +24,8 @@ struct HostPool {
     private(set) var http2: [HTTP2Entry] = []
     private(set) var dialing = 0
     private(set) var waiting: [ClientCall] = []
-    /// Unknown until the first connection: then only one is dialled at a time, since HTTP/2 needs no more.
+    /// Whether the host is known to speak HTTP/1.1. Until then only one connection is dialled at a time, since HTTP/2
+    /// needs no more.
     private var isHTTP1 = false
 
     init(_ configuration: HTTPClientConfiguration) {
@@ -89,7 +90,8 @@ struct HostPool {
         return waiting.map { .fail($0, .shutdown) }
     }
 
-    /// After a failed dial no other follows at once: a working connection serves the waiting calls.
+    /// Assigns waiting calls to free connections and dials new ones. After a failed dial `mayDial` is false, and a
+    /// working connection serves the waiting calls.
     private mutating func serve(mayDial: Bool = true) -> [Step] {
         var steps: [Step] = []
         waiting.removeAll { $0.isOver }

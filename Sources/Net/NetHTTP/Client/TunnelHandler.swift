@@ -1,5 +1,5 @@
-// Asks a relay for a tunnel (RFC 9110 §9.3.6) and leaves the pipeline once it is open; everything behind it then talks
-// to the target. It must never pass a byte of the relay's own answer on, and never keep more than a short answer.
+// Opens a CONNECT tunnel through a relay (RFC 9110 §9.3.6), then removes itself from the pipeline, so that later
+// handlers talk to the target. The relay's own response is limited in size and never passed on.
 import NIOCore
 
 final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
@@ -11,17 +11,34 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     static let answerBytesMax = 16 << 10
 
     private let target: String
+    private let authorization: String?
+    private var hasAsked = false
     private var done: ((Result<Void, HTTPClientError>) -> Void)?
     private var answer = ByteBuffer()
 
     /// Calls `done` once, on the event loop. Handlers that `done` adds receive all bytes from the target.
-    init(target: String, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
+    init(target: String, authorization: String?, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
         self.target = target
+        self.authorization = authorization
         self.done = done
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\r\n")
+        if context.channel.isActive { ask(context) }
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        ask(context)
+        context.fireChannelActive()
+    }
+
+    private func ask(_ context: ChannelHandlerContext) {
+        guard !hasAsked else { return }
+        hasAsked = true
+        // An issuer's metadata can name any host.
+        guard !target.utf8.contains(where: { $0 <= 0x20 }) else { return fail("not a host name", context) }
+        let login = authorization.map { "proxy-authorization: \($0)\r\n" } ?? ""
+        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\(login)\r\n")
         context.writeAndFlush(wrapOutboundOut(request), promise: nil)
     }
 
@@ -49,7 +66,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         var bodyBytes: Int
     }
 
-    /// nil until the empty line has come.
+    /// Parses the head of the relay's response; nil until its empty line has arrived.
     private func readHead() -> Head? {
         let view = answer.readableBytesView.prefix(Self.answerBytesMax)
         guard let end = Self.endOfHead(view) else { return nil }
@@ -71,7 +88,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         return nil
     }
 
-    /// Waits for the body of a refusal, up to `answerBytesMax`, and fails with it as the reason.
+    /// Waits for the body of an error response, up to `answerBytesMax`, and fails with it as the reason.
     private func refused(_ head: Head, _ context: ChannelHandlerContext) {
         let wanted = head.bytes + min(max(0, head.bodyBytes), Self.answerBytesMax - head.bytes)
         guard answer.readableBytes >= wanted else { return }

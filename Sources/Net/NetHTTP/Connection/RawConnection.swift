@@ -26,7 +26,7 @@ package final class RawConnection: Sendable {
         var writableCallbacks: [@Sendable () -> Void] = []
     }
 
-    /// Bytes not yet taken by the socket above which `isWritable` is false.
+    /// The number of unsent bytes above which `isWritable` is false.
     package static let highWatermarkBytes = 64 << 10
 
     package let eventLoop: any EventLoop
@@ -88,7 +88,7 @@ package final class RawConnection: Sendable {
         eventLoop.execute { self.wakeWriters() }
     }
 
-    /// Stops reading; at most one read that is under way still arrives.
+    /// Stops reading; at most one read that is in progress still arrives.
     package func pauseReading() { state.withLock { $0.isPaused = true } }
 
     package func resumeReading() {

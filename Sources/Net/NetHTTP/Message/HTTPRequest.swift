@@ -1,5 +1,5 @@
-// One request for a service: parsed, decoded, whole body. The same value for HTTP/1.1 and HTTP/2. It exists so that
-// services know nothing of channels. It must never carry an unverified client certificate.
+// An HTTP request as a service receives it, parsed and decoded. The type is the same for HTTP/1.1 and HTTP/2, so
+// services know nothing of channels. It never carries an unverified client certificate.
 import NIOCore
 import NIOHTTP1
 import NetPKI
@@ -15,11 +15,11 @@ package struct HTTPRequest: Sendable {
     /// Decoded query parameters in order.
     package var query: [(name: String, value: String)]
     package var headers: HTTPHeaders
-    /// At most `HTTPServerConfiguration.requestBytesMax`.
+    /// The body, of at most `HTTPServerConfiguration.requestBytesMax` bytes.
     package var body: ByteBuffer
     /// The body while it arrives, for a service that asked for it (`HTTPService.streamsBody`); `body` is empty then.
     package var bodyStream: HTTPBodyStream?
-    /// 1 or 2.
+    /// The major HTTP version: 1 or 2.
     package var version: Int
     package var remoteAddress: String
     /// The verified leaf certificate; nil when none was shown or it was refused.

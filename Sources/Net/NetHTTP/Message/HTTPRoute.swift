@@ -1,5 +1,5 @@
-// How a client reaches a server whose name does not lead to it: by a given address, directly or through a relay that
-// opens tunnels. The server's name stays in the Host header and in the check of its certificate.
+// Tells the HTTP client to connect to a given address instead of resolving the server's name, directly or through a
+// CONNECT relay. The name is still used in the Host header and for certificate verification.
 import NIOCore
 import NetPKI
 
@@ -7,7 +7,7 @@ import NetPKI
 package struct HTTPRoute: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// Connects to the address for the client; nil: the client does it itself.
+    /// The relay that connects to the address for the client; nil if the client connects directly.
     package var relay: HTTPRelay?
 
     package init(host: String, port: Int, relay: HTTPRelay? = nil) {
@@ -20,12 +20,14 @@ package struct HTTPRoute: Sendable, Hashable {
     var authority: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// A server that answers CONNECT over TLS.
+/// A server that answers CONNECT: a kubelet over TLS, or an HTTP proxy without.
 package struct HTTPRelay: Sendable, Hashable {
     package var host: String
     package var port: Int
-    /// The authority of the relay's certificate, and the identity that the relay demands.
-    package var tls: ClientTLS
+    /// The TLS settings for the relay, with its CA and the client's identity; nil for a plain HTTP proxy.
+    package var tls: ClientTLS?
+    /// The value of `Proxy-Authorization`.
+    package var authorization: String?
 
     package init(host: String, port: Int, tls: ClientTLS) {
         self.host = host
@@ -33,13 +35,19 @@ package struct HTTPRelay: Sendable, Hashable {
         self.tls = tls
     }
 
+    package init(proxy host: String, port: Int, authorization: String?) {
+        self.host = host
+        self.port = port
+        self.authorization = authorization
+    }
+
     package static func == (a: HTTPRelay, b: HTTPRelay) -> Bool {
-        a.host == b.host && a.port == b.port && a.tls === b.tls
+        a.host == b.host && a.port == b.port && a.tls === b.tls && a.authorization == b.authorization
     }
 
     package func hash(into hasher: inout Hasher) {
         hasher.combine(host)
         hasher.combine(port)
-        hasher.combine(ObjectIdentifier(tls))
+        hasher.combine(tls.map { ObjectIdentifier($0) })
     }
 }

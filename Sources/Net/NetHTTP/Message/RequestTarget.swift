@@ -1,12 +1,12 @@
-// Splits and decodes a request target (RFC 9112 §3.2, RFC 3986 §2.1). Pure. Wrong percent escapes are an error, as
-// in Go's server; the result may hold any bytes that are valid UTF-8. It must never trap on hostile text.
+// Splits and decodes a request target (RFC 9112 §3.2, RFC 3986 §2.1). No I/O. Wrong percent escapes are an error, as in
+// Go's server; the result may hold any bytes that are valid UTF-8. It must never trap on hostile text.
 
 /// The parts of a request target.
 package struct RequestTarget: Sendable {
     package var path: String
     package var query: [(name: String, value: String)]
 
-    /// nil when an escape is broken.
+    /// Parses a request target; nil if it has an invalid percent escape.
     package init?(_ target: String) {
         let text = Self.withoutAuthority(target)
         let end = text.utf8.firstIndex(of: UInt8(ascii: "#")) ?? text.endIndex

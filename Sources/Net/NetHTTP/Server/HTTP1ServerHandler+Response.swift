@@ -1,11 +1,12 @@
-// Writes answers: heads, lengths, chunks; and turns the connection into raw bytes.
+// The response side of an HTTP/1.1 server connection: writes headers, lengths and chunks, and hands the connection over
+// after an upgrade.
 import NIOCore
 import NIOHTTP1
 
 extension HTTP1ServerHandler: ResponseSink {
     /// Chunks up to this size are copied behind their size line: one write (one TLS record) instead of three.
     private static let copyBytesMax = 16 << 10
-    /// Larger bodies go out in pieces, so that a slow reader can be told from one that reads nothing.
+    /// Larger bodies are sent in pieces of this size, to distinguish a slow reader from one that reads nothing.
     static let pieceBytes = 256 << 10
 
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter) {

@@ -1,6 +1,5 @@
-// One HTTP/1.1 connection of a server: takes the decoder's parts, serves one request at a time in order, writes the
-// answer's bytes. Everything is confined to the event loop. It must never read on while a pipelined request waits,
-// never answer out of order, and never keep a connection whose framing is in doubt.
+// The handler of one HTTP/1.1 server connection. It serves requests one at a time and in order, and is confined to the
+// event loop. It stops reading while a pipelined request waits, and closes a connection whose framing is in doubt.
 import NIOCore
 import NIOHTTP1
 
@@ -13,7 +12,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// A request whose body is still arriving.
     struct Incoming {
         var head: HTTPRequestHead
-        /// Nil for a request without a body.
+        /// The request's body; nil if it has none.
         var body: IncomingBody?
         var request: HTTPRequest?
         var isRefused = false
@@ -34,7 +33,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let http10: Bool
         let isHead: Bool
         var framing: Framing?
-        /// The client was told that this is the connection's last answer.
+        /// Whether the response announced that the connection closes after it.
         var isLast = false
     }
 
@@ -42,10 +41,10 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     enum Phase { case idle, head, body, serving, lingering, takenOver, closed }
 
-    /// How long a refused client has to read the refusal.
+    /// How long a rejected client has to read the error response.
     static let lingerTime = TimeAmount.seconds(2)
-    /// How long a stopping server still takes a request on a connection that is kept alive: one that is on its way
-    /// would be lost.
+    /// How long a stopping server still accepts a request on a kept-alive connection, so that one in transit is not
+    /// lost.
     static let farewellTime = TimeAmount.milliseconds(500)
 
     let connection: ServerConnection
@@ -55,7 +54,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     var active: Active?
     var context: ChannelHandlerContext?
     private var timer: PhaseTimer?
-    /// Runs while the client is slow to read its answer.
+    /// The timer that runs while the client is slow to read its response.
     private var stallTimer: PhaseTimer?
     /// The number of writes that the socket took, and that number when the timer was set.
     var writesDone = 0
@@ -246,7 +245,7 @@ extension HTTP1ServerHandler {
         body.consider(request, context.eventLoop)
     }
 
-    /// Answers a client that waits for `100 Continue`: with that, or with the refusal.
+    /// Answers a client that waits for `100 Continue`, either with that or with the error response.
     private func answerExpectation(_ body: IncomingBody) {
         guard incoming?.body === body else { return }
         if let refusal = body.refusal {
@@ -313,7 +312,7 @@ extension HTTP1ServerHandler {
         return request
     }
 
-    /// A refusal waits for its turn behind earlier answers; afterwards the connection ends.
+    /// Queues an error response behind the earlier responses. The connection closes after it.
     private func refuseInTurn(_ fault: RequestFault) {
         ready.append(.refusal(configuration.answer(to: fault)))
         serveNext()
@@ -379,7 +378,7 @@ extension HTTP1ServerHandler {
         releaseRead()
     }
 
-    /// Ends the connection after its last answer. The client gets time to read it; a request that goes on is dropped.
+    /// Ends the connection after its last answer. The client gets time to read it; a request that continues is dropped.
     private func endAnswered(_ context: ChannelHandlerContext) {
         ready = []
         dropIncoming(.closed("the request is answered"))

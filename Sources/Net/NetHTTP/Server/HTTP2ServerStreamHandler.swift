@@ -1,5 +1,5 @@
-// One HTTP/2 stream of a server: one request in, one answer out, as frame payloads (no translation through HTTP/1.1
-// parts). Confined to its event loop. Flow control and framing are NIOHTTP2's. It must never answer twice.
+// The handler of one HTTP/2 server stream: one request and exactly one response. It works on frame payloads directly,
+// without translating to HTTP/1.1 parts; NIOHTTP2 does flow control and framing. Confined to its event loop.
 import NIOCore
 import NIOHPACK
 import NIOHTTP1
@@ -207,8 +207,8 @@ final class HTTP2ServerStreamHandler: ChannelDuplexHandler {
         if !requestIsComplete { dropRest(after: lingering) }
     }
 
-    /// A client that goes on with a refused request is told to stop once it had time to read the refusal (RFC 9113
-    /// §8.1); without that its stream would stay open.
+    /// Resets the stream of a rejected request that the client keeps sending, once it has had time to read the response
+    /// (RFC 9113 §8.1). Otherwise the stream would stay open.
     private func dropRest(after time: TimeAmount) {
         bodyTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: time) { [weak self] in
             guard let self, let context = self.context else { return }
@@ -342,7 +342,7 @@ extension HTTP2ServerStreamHandler: ResponseSink {
     }
 }
 
-/// Line breaks in a header value become spaces.
+/// Replaces the line breaks and other control characters in a header value with spaces.
 func singleLine(_ value: String) -> String {
     guard value.utf8.contains(where: { $0 < 0x20 && $0 != 9 }) else { return value }
     return String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)

@@ -1,21 +1,21 @@
-// The body of one request while it arrives, for both protocols. It counts for the budget of admitted clients, or for a
-// small one until the service has decided by the head; it is dropped when the service refuses. Confined to its event
-// loop. It must never hold a byte that no budget counts.
+// The body of one request while it arrives, for HTTP/1.1 and HTTP/2. Every buffered byte counts against a budget: a
+// small one until the service has admitted the request by its headers, then that of admitted clients. If the service
+// refuses the request, the body is discarded. Confined to its event loop.
 import NIOCore
 
 final class IncomingBody {
     private(set) var bytes = ByteBuffer()
-    /// nil until the service has decided.
+    /// The service's decision about the request; nil until it has decided.
     private(set) var admission: HTTPAdmission?
     private let shared: ServerShared
     private var share: BodyShare
     private var isDropped = false
     /// Called when the decision comes later than the request's end.
     var onDecision: (() -> Void)?
-    /// Set when the service reads the body while it arrives.
+    /// The buffer of a body that the service reads while it arrives; otherwise nil.
     private let stream: BodyBuffer?
 
-    /// The most bytes of a streamed body that wait for the service.
+    /// The limit on the bytes of a streamed body that wait for the service.
     static let streamBytesMax = 64 << 10
 
     init(shared: ServerShared, host: String, isStreamed: Bool = false) {
@@ -28,7 +28,7 @@ final class IncomingBody {
     /// Whether more of the body may be read now.
     var hasRoom: Bool { stream?.hasRoom ?? true }
 
-    /// The end of a streamed body; a failure tells its reader that the rest never comes.
+    /// Ends a streamed body. A failure tells its reader that the rest will not come.
     func finish(_ outcome: Result<Void, HTTPClientError>) { stream?.finish(outcome) }
 
     /// Asks the service about the head.
@@ -82,7 +82,7 @@ final class IncomingBody {
         context.refused(status: fault.status)
     }
 
-    /// No room for this body: it is read and dropped, and the answer is a refusal.
+    /// Rejects a body for which there is no room. The rest of it is read and dropped.
     private func overflow() {
         refused(.noRoom)
         drop()

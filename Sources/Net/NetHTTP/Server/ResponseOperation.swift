@@ -1,5 +1,5 @@
-// The operations that a service asks of the connection, as values that cross threads, and the border to the protocol
-// handlers that carry them out on the event loop.
+// The response operations that a service queues from any thread, and the protocol of the handlers that execute them on
+// the event loop.
 import NIOCore
 
 enum ResponseOperation: Sendable {
@@ -33,7 +33,7 @@ enum ResponseOperation: Sendable {
 protocol ResponseSink: AnyObject {
     /// Carries out one operation of `writer`; ignores it when the writer is not the current one.
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter)
-    /// Flushes what was written.
+    /// Flushes the pending writes.
     func flushNow()
     /// Flushes at the end of this event-loop tick.
     func flushSoon()

@@ -1,6 +1,5 @@
-// Starting and stopping one container: image, configuration, creation, hooks. Event texts are upstream's.
-// Each start or kill is one straight line from top to bottom. It must never start a container whose configuration is
-// not complete.
+// Starts and stops one container: pulls the image, builds the configuration, creates the container and runs its hooks.
+// Event messages match the Kubernetes kubelet's. A container is never started with an incomplete configuration.
 import API
 import CRI
 import Logging
@@ -72,7 +71,7 @@ extension PodExecutor {
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await canRecurse(spec.json, context.pod))
-        // Volumes of the machine may lie on a dead network file system.
+        // Host volumes may be on an unresponsive network file system.
         var mounts = try await PatientThread.run("mount", "the volumes of \(spec.name)") {
             try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
         }
@@ -115,7 +114,7 @@ extension PodExecutor {
         return reference.flatMap { $0.split(separator: "://").last.map(String.init) }
     }
 
-    /// Texts that an earlier container of the pod left in a volume.
+    /// Reads the environment files that an earlier container of the pod left in a volume.
     private func environmentFiles(
         _ container: JSON, _ ready: [String: ReadyVolume]
     ) async throws -> [FileName: String] {
@@ -138,7 +137,7 @@ extension PodExecutor {
         return try await runtime.abilities().of(try await handler(of: pod)).mountsReadOnlyRecursively
     }
 
-    /// Volumes of this container that show an image. The runtime mounts them where it can.
+    /// Prepares this container's image volumes. The runtime mounts them where it can.
     private func imageVolumes(
         _ spec: ContainerSpec, _ sandbox: SandboxConfig, _ context: PodContext
     ) async throws -> [String: ReadyVolume] {
@@ -183,7 +182,7 @@ extension PodExecutor {
         }
     }
 
-    /// /etc/hosts and the file for the termination message.
+    /// Adds the mounts of /etc/hosts and of the file for the termination message.
     private func addOwnMounts(
         _ spec: ContainerSpec, _ attempt: UInt32, _ context: PodContext, _ mounts: inout [ContainerMount]
     ) throws(FileError) {
@@ -304,7 +303,7 @@ extension PodExecutor {
 
     // MARK: stop
 
-    /// The least time between SIGTERM and SIGKILL, also when the pod's grace period is over (upstream's figure).
+    /// The minimum time between SIGTERM and SIGKILL, even after the grace period has ended, as in Kubernetes.
     private static let graceSecondsMin: Int64 = 2
 
     func kill(

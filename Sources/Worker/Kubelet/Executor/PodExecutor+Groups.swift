@@ -1,5 +1,6 @@
-// The control groups of pods: made before the sandbox, in the places that the runtime wants, and removed in every place
-// where an earlier driver had them. systemd takes its time, so all of it runs on threads that may wait.
+// Creates and removes pods' cgroups. A cgroup is created before the sandbox, at the path that the runtime's cgroup
+// driver expects, and is also removed from the paths of an earlier driver. Calls to systemd are slow, so all of this
+// runs on threads that may block.
 import API
 import CRI
 import Logging
@@ -8,7 +9,7 @@ import Pods
 import System
 
 extension PodExecutor {
-    /// The places of the pod's groups: its sandbox has them, or the next one will.
+    /// The cgroup paths of the pod: those of its current sandbox, or of the next one.
     func groups(of sandbox: Sandbox?) -> PodGroups {
         sandbox.map(groups.places) ?? groups.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
     }
@@ -25,7 +26,8 @@ extension PodExecutor {
         note(try await cgroups.wait(group) { [limits] in try $0.make(group, limits) }, context)
     }
 
-    /// Before a new sandbox. The group may be gone, or have another place since the pod was prepared.
+    /// The cgroup paths for a new sandbox. Recreates the pod's cgroup if it was removed, or its path has changed, since
+    /// the pod was prepared.
     func placesOfNewSandbox(_ context: PodContext) async throws -> PodGroups {
         let places = try await groups.current()
         if !cgroups.exists(places.path(of: context.pod)) { try await makeGroup(context, places) }
@@ -44,7 +46,7 @@ extension PodExecutor {
         }
     }
 
-    /// Removes what another driver's pods left behind, after the last of them.
+    /// Removes the top cgroups of another cgroup driver once its last pod is gone.
     func removeOldGroups() async {
         guard configuration.makesPodCgroups, let known = groups.known else { return }
         for driver in GroupDriver.allCases where driver != known.driver {
@@ -56,7 +58,8 @@ extension PodExecutor {
         }
     }
 
-    /// CPU for the pods of class Burstable as a whole, so that they and BestEffort pods share as they asked.
+    /// Sets the CPU weight of the Burstable class as a whole, so that Burstable and BestEffort pods share CPU according
+    /// to their requests.
     func shareCPU(burstable milliCPU: Int64) async {
         guard configuration.makesPodCgroups, let places = groups.known,
             !qualityGroups.isShared(burstable: milliCPU, places)

@@ -1,5 +1,5 @@
-// Puts new resources in place while the containers run. The pod's own group has no limit meanwhile, so that the kernel
-// refuses no step; containers that shrink go first, so that the sum never exceeds the promised resources.
+// Resizes a running pod in place. The pod's cgroup limit is lifted meanwhile, so that the kernel refuses no step.
+// Containers that shrink go first, so that the sum never exceeds the allocated resources.
 import API
 import CRI
 import Logging
@@ -26,11 +26,25 @@ extension PodExecutor {
             for update in updates { observer.forget(update.id) }
             return .resizeFailed(message: (error as? RuntimeError)?.rpcDescription ?? "\(error)")
         }
+        await updateSandbox(context)
         var seen: [SeenContainer] = []
         for update in updates {
             if let container = await self.seen(update.id, context.sandbox?.id ?? "") { seen.append(container) }
         }
         return .resized(seen)
+    }
+
+    /// Reports the pod's new resources to the runtime, for VM runtimes and NRI plugins. An error does not fail the
+    /// resize, whose limits are already in place (KEP-1287).
+    private func updateSandbox(_ context: PodContext) async {
+        guard let id = context.sandbox?.id, let spec = context.pod["spec"] else { return }
+        do throws(RuntimeError) {
+            try await runtime.updateSandbox(id, resources: Resources.sandbox(spec), overhead: Resources.overhead(spec))
+        } catch {
+            logger.warning(
+                "the runtime refused the new resources of a sandbox",
+                metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+        }
     }
 
     private func putInPlace(_ updates: [ContainerResize]) async -> Result<Void, RuntimeError> {
@@ -60,7 +74,8 @@ extension PodExecutor {
         update.resources.memoryLimitBytes &- (update.before?.memoryLimitBytes ?? 0)
     }
 
-    /// A limit below what is in use would have the kernel kill a container. `limit`: of the pod's group.
+    /// Throws if a new memory limit is below the current usage, which would make the kernel kill a container. `limit`
+    /// is that of the pod's cgroup.
     private func checkMemory(
         _ updates: [ContainerResize], _ group: String, limit: Int64
     ) throws(ConfigurationError) {

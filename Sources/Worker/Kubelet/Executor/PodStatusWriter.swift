@@ -1,5 +1,6 @@
-// Writes a pod's status: a merge patch of what changed, bound to the pod's uid, so that a later pod of the same name
-// never gets it. The object's version is the lock: the patch replaces all conditions, and others own some of them.
+// Writes a pod's status as a merge patch of the changes. The patch includes the pod's uid, so it never reaches a later
+// pod of the same name. It also includes the resourceVersion, because it replaces all conditions and other controllers
+// own some of them.
 import API
 import Pods
 
@@ -8,15 +9,15 @@ package struct PodStatusWriter: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// Returns the version of the object that then has the status. `known` is what it had: members that are gone are
-    /// removed.
+    /// Writes a pod's status and returns the object's new version. `known` is the previous status; fields that the new
+    /// one lacks are removed.
     @discardableResult
     package func write(_ pod: JSON, known: JSON, _ status: JSON) async throws(StatusError) -> Int64 {
         var patch: JSON = ["metadata": ["uid": .string(pod.uid)]]
         var body = status
         for key in known.object?.keys ?? [] where status[key] == nil { body[key] = .null }
         patch["status"] = body
-        // A condition that another client has added since is in no object that this kubelet knows.
+        // Another client may have added a condition that this kubelet has not seen yet.
         if !pod.resourceVersion.isEmpty { patch["metadata", "resourceVersion"] = .string(pod.resourceVersion) }
         let written: JSON
         do throws(StatusError) {
@@ -37,5 +38,19 @@ package struct PodStatusWriter: Sendable {
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .merge, patch)
         }
         return Int64(written.resourceVersion) ?? 0
+    }
+
+    /// Writes the last status of a pod that has ended, then deletes the object.
+    package func finish(_ context: PodContext) async -> PodOutcome {
+        let spec = context.spec
+        do throws(StatusError) {
+            try await write(context.pod, known: .null, context.status)
+            try await client.delete(
+                .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))
+            return .deleted
+        } catch {
+            let isOtherPod = error.code == 409 && error.message.contains("UID")
+            return error.isNotFound || isOtherPod ? .deleted : .deleteFailed(message: error.description)
+        }
     }
 }

@@ -1,5 +1,5 @@
 // How often the probes of each container succeeded and failed, for `/metrics/probes`. Keeps the pods that were probed
-// last, up to a limit, so that pods that are gone cost no memory for ever.
+// last, up to a limit, so that pods that are gone cost no memory forever.
 import NetHTTP
 import Pods
 import Synchronization
@@ -35,7 +35,7 @@ package final class ProbeCounts: Sendable {
         }
     }
 
-    /// As Prometheus text, for the pods that are still there.
+    /// The counts in Prometheus' text format. Pods that are not in `uids` are forgotten.
     package func text(uids: Set<String>) -> String {
         let registry = MetricsRegistry()
         let family = registry.counter(

@@ -1,6 +1,6 @@
-// The steps of every pod's start on this node, with times to the microsecond: objects and events have whole seconds.
-// Served under `/steps/UID`, and sent as spans where a collector is configured. In memory only, with limits: the oldest
-// pods go first, and of a pod that starts again and again the first and the latest steps stay.
+// An in-memory log of the steps of each pod's start on this node, with microsecond timestamps (objects and events have
+// only seconds). It is served at `/steps/UID`, and exported as spans if a collector is configured. The oldest pods are
+// dropped first; for a pod that keeps restarting, the first and the latest steps are kept.
 import API
 import NodeHost
 import Pods
@@ -18,7 +18,7 @@ package struct StepBegin: Sendable {
 package final class StepLog: Sendable {
     package static let podsMax = 512
     package static let stepsMax = 48
-    /// Of those, the first steps, which stay.
+    /// The number of a pod's first steps that are never dropped.
     private static let firstMax = 32
     private static let textMax = 512
 
@@ -93,7 +93,7 @@ package final class StepLog: Sendable {
         }
     }
 
-    /// The answer to `/steps/UID`: times in seconds; nil: no steps of such a pod are known.
+    /// The answer to `/steps/UID`: times in seconds; nil if no steps of such a pod are known.
     package func tree(_ uid: String) -> JSON? {
         guard let steps = state.withLock({ $0.steps[uid] }) else { return nil }
         func seconds(_ time: Nanoseconds) -> JSON { .double(Double(time / 1000) / 1e6) }

@@ -1,6 +1,5 @@
-// Gives a new pod what belongs to it alone: processors, memory of certain NUMA nodes, devices. With a topology policy
-// all of them come from the same nodes, and pods are served one after the other, because each choice depends on what is
-// left.
+// The topology manager: assigns exclusive CPUs, NUMA memory and devices to a new pod. With a topology policy they all
+// come from the same NUMA nodes, and pods are admitted one at a time, because each choice depends on what is left.
 import API
 import CRI
 import Logging
@@ -10,9 +9,9 @@ import PodStorage
 import Pods
 
 package final class NodeTopology: Sendable {
-    /// nil: containers share all processors.
+    /// The CPU manager; nil if containers share all CPUs.
     package let cpus: ExclusiveCPUs?
-    /// nil: containers get memory from any node.
+    /// The memory manager; nil if containers get memory from any NUMA node.
     package let memory: MemoryKeeper?
     package let devices: DevicePlugins
     private let policy: TopologyPolicy?
@@ -31,21 +30,21 @@ package final class NodeTopology: Sendable {
         }
     }
 
-    /// Frees what belongs to other pods than these.
+    /// Frees the CPUs and memory of all pods except these.
     package func keep(_ pods: Set<String>) {
         cpus?.keep(pods)
         memory?.keep(pods)
     }
 
-    /// Sets the processors and the nodes of a container that is about to be made.
+    /// Sets the CPUs and the nodes of a container that is about to be made.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         cpus?.apply(to: &resources, uid, container)
         memory?.apply(to: &resources, uid, container)
     }
 
-    /// Gives the pod's containers what they ask for; those that have it keep it. Throws `PodRefusalError` when the pod
-    /// cannot run here, and other errors when the next try may succeed. A pod that runs already is not refused for the
-    /// policy.
+    /// Assigns CPUs, memory and devices to the pod's containers; existing assignments stay. Throws `PodRefusalError` if
+    /// the pod cannot run here, and other errors if a retry may succeed. The topology policy never rejects a pod that
+    /// already runs.
     package func give(_ spec: PodSpec, isNew: Bool = true) async throws {
         guard let policy else { return try await give(spec, near: [:]) }
         try await turns.pass("pods") { [self] in

@@ -1,5 +1,5 @@
-// Remembers, across restarts, which images this kubelet pulled itself, and which pods may use them: only those images
-// may ever be removed to make room. One file an image in `<root>/pulled-images`; one from an earlier version is empty.
+// Records on disk which images this kubelet pulled, and which pods may use them. Only these images may be
+// garbage-collected. There is one file per image in `<root>/pulled-images`; files from earlier versions are empty.
 import API
 import Pods
 import System
@@ -7,9 +7,9 @@ import System
 package struct PulledImages: Sendable {
     private static let bytesMax = 1 << 20
     private let directory: String
-    /// Names whose pull has begun: after a crash their images count as pulled here.
+    /// The directory that records the pulls that have begun. After a crash their images count as pulled here.
     private let begun: String
-    /// Notes about pulls of this kubelet.
+    /// The paths of the records of this process's own running pulls.
     private var running: Set<String> = []
 
     package init(rootDirectory: String) {
@@ -23,13 +23,14 @@ package struct PulledImages: Sendable {
 
     package func add(_ id: String, _ access: ImageAccess = .open) throws(FileError) {
         try Files.makeDirectory(directory, isDurable: true)
-        // An empty file, as a power cut could leave it, would open the image to every pod.
+        // An empty file, as a power cut could leave, would make the image available to every pod.
         try Files.write(access.json.serialized(), to: path(id), mode: 0o600, isDurable: true)
     }
 
     package func contains(_ id: String) -> Bool { Files.exists(path(id)) }
 
-    /// nil: not pulled here. A file that cannot be understood opens the image to no pod.
+    /// The record of which credentials may use an image; nil if it was not pulled here. A malformed record allows no
+    /// pod.
     package func access(_ id: String) throws(FileError) -> ImageAccess? {
         let path = path(id)
         guard Files.exists(path) else { return nil }
@@ -42,8 +43,8 @@ package struct PulledImages: Sendable {
 
     // MARK: pulls under way
 
-    /// Notes that a pull has begun, and returns the note's path: pods with different credentials pull one image each
-    /// for itself.
+    /// Records that a pull has begun, and returns the record's path. Pods with different credentials pull the same
+    /// image separately, each with its own record.
     package mutating func begin(_ name: String) throws(FileError) -> String {
         try Files.makeDirectory(begun, isDurable: true)
         let hash = String(FNV.hash(name.utf8), radix: 16)
@@ -62,7 +63,7 @@ package struct PulledImages: Sendable {
         try Files.remove(note)
     }
 
-    /// Pulls that an earlier kubelet began and did not see the end of.
+    /// Pulls that a previous kubelet process began and did not see the end of.
     package func interrupted() throws(FileError) -> [(note: String, name: String)] {
         guard Files.isDirectory(begun) else { return [] }
         var found: [(note: String, name: String)] = []

@@ -1,5 +1,6 @@
-// The one loop that owns the node's pods: it drains a mailbox, feeds NodePods, and starts what NodePods decides.
-// Effects run as tasks and answer into the mailbox; nothing else touches the state. It never waits for an effect.
+// The kubelet's main loop, which alone owns the state of the node's pods. It drains a mailbox, feeds the messages to
+// `NodePods`, and starts the actions that it returns. Actions run as tasks and post their results to the mailbox; the
+// loop never waits for one.
 import API
 import CRI
 import Logging
@@ -10,7 +11,7 @@ import Synchronization
 import System
 
 package final class KubeletLoop: Sendable {
-    /// Far above what pods, probes and relists can have under way together.
+    /// The mailbox's capacity: far more than pods, probes and polls can have in flight together.
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
@@ -66,14 +67,14 @@ package final class KubeletLoop: Sendable {
     package var counts: KubeletFigures { figures.withLock { $0 } }
 
     package func tell(_ news: PodNews) { post.yield(.news(news)) }
-    /// Looks at the runtime now instead of at the next second.
+    /// Polls the runtime now instead of at the next second.
     package func look() { post.yield(.look) }
     /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
-    /// Sets the node's conditions of pressure, for which new pods are refused.
+    /// Sets the node's pressure conditions, under which new pods are rejected.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
 
-    /// The machine shuts down: new pods are refused. Or it does not, after all.
+    /// Sets whether the machine is shutting down. While it is, new pods are rejected.
     package func tell(isShuttingDown: Bool) {
         isEnding.store(isShuttingDown, ordering: .relaxed)
         post.yield(.shutdown(isShuttingDown))
@@ -111,15 +112,15 @@ package final class KubeletLoop: Sendable {
         var isLooking = false
         var lookAgain = false
         var lookedAt: Nanoseconds = 0
-        /// As last told; nil before the first time.
+        /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
-        /// Labels or addresses may be others than told.
+        /// Whether pods' labels or addresses may have changed since they were last reported.
         var mayNetworksDiffer = true
         var burstableMilliCPU: Int64?
     }
 
-    /// Runs until the task is cancelled; what runs on the node keeps running.
+    /// Runs until the task is cancelled. The pods keep running after that.
     package func run() async {
         var state = State(
             pods: NodePods(
@@ -146,7 +147,7 @@ package final class KubeletLoop: Sendable {
         }
     }
 
-    /// A file that cannot be read costs only what it tells.
+    /// An unreadable file loses only its own record.
     private func rememberedAllocations() -> [String: PodAllocation] {
         @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {
@@ -341,7 +342,7 @@ package final class KubeletLoop: Sendable {
 }
 
 extension KubeletLoop.Message {
-    /// Probes and timers, which are frequent, change no pod's labels and no address.
+    /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
     fileprivate var mayChangeNetworks: Bool {
         switch self {
         case .news, .seen: true
@@ -357,7 +358,7 @@ extension AsyncStream.Continuation where Element: Sendable {
         while case .dropped = yield(element) { await pause() }
     }
 
-    /// Also in a cancelled task.
+    /// Sleeps for 10 ms, even in a cancelled task.
     fileprivate func pause() async {
         _ = await Task.detached { try await Task.sleep(for: .milliseconds(10)) }.result
     }

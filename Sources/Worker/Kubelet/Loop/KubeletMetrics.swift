@@ -1,4 +1,4 @@
-// The kubelet's own figures under upstream's metric names.
+// The kubelet's Prometheus metrics, with Kubernetes' names.
 import API
 import CRI
 import NetHTTP
@@ -36,7 +36,7 @@ package struct KubeletFigures: Sendable, Equatable {
         }
     }
 
-    /// Takes in what the runtime shows.
+    /// Counts the running pods and the containers that the runtime reports.
     mutating func count(_ seen: [String: PodSeen]) {
         runningPods = seen.values.filter { $0.sandboxes.contains(where: \.isReady) }.count
         containers = [:]

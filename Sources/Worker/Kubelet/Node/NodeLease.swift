@@ -1,34 +1,36 @@
-// Renews the node's lease, by which the masters know that the node lives. A renewal that fails or gets no answer is
-// tried again soon, so that a change of leaders costs as little of the lease's duration as possible.
+// Renews the node's Lease, its heartbeat to the masters. A failed renewal is retried soon, so that a leader change uses
+// up as little of the Lease's duration as possible.
 import API
 import Logging
-import NIOCore
-import NetHTTP
 import NodeHost
 import Pods
 import System
 
 /// Used by one task.
-struct NodeLease {
+package struct NodeLease {
+    package typealias Sleep = @Sendable (Nanoseconds) async throws -> Void
     private static let namespace = "kube-node-lease"
     private static let retryFirst: Nanoseconds = .second / 5
     let configuration: KubeletConfiguration
     /// Its requests end before the next renewal is due.
     let client: any ObjectClient
-    let loop: UrgentLoop
+    /// Throws when the task is cancelled.
+    let sleep: Sleep
     let logger: Logger
     /// The lease as last written; nil: it must be read or created.
     private var lease: JSON?
 
-    init(_ configuration: KubeletConfiguration, client: any ObjectClient, loop: UrgentLoop, logger: Logger) {
+    package init(
+        _ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger, sleep: @escaping Sleep
+    ) {
         self.configuration = configuration
         self.client = client
-        self.loop = loop
+        self.sleep = sleep
         self.logger = logger
     }
 
     /// Renews the lease until the task is cancelled. `nodeUID`: empty while the node is not registered.
-    mutating func keep(nodeUID: @Sendable () -> String) async {
+    package mutating func keep(nodeUID: @Sendable () -> String) async {
         var retry = Self.retryFirst
         while !Task.isCancelled {
             let owner = nodeUID()
@@ -40,24 +42,37 @@ struct NodeLease {
                 } catch {
                     logger.info("the node's lease is not renewed", metadata: ["error": "\(error)"])
                     pause = min(retry, pause)
-                    retry *= 2
+                    retry = 2 * pause
                 }
             }
-            do { try await loop.pause(for: .nanoseconds(pause)) } catch { return }
+            do { try await sleep(pause) } catch { return }
         }
     }
 
     private mutating func renew(_ owner: String) async throws(StatusError) {
-        do throws(StatusError) { lease = try await write(lease ?? fresh(owner)) } catch  where error.code == 409 {
-            // The lease existed already, or an earlier attempt created it and its answer was lost.
-            let name = configuration.nodeName
-            lease = try await write(try await client.get(.leases, namespace: Self.namespace, name: name))
+        do throws(StatusError) {
+            lease = try await write(lease ?? fresh, owner)
+        } catch  where error.code == 409 || error.isNotFound {
+            // The lease existed already, the answer to an earlier write was lost, or it was deleted with its Node.
+            lease = try await write(try await stored() ?? fresh, owner)
         }
     }
 
-    private func write(_ known: JSON) async throws(StatusError) -> JSON {
+    /// The lease that the API server has now, if any.
+    private func stored() async throws(StatusError) -> JSON? {
+        do throws(StatusError) {
+            return try await client.get(.leases, namespace: Self.namespace, name: configuration.nodeName)
+        } catch  where error.isNotFound {
+            return nil
+        }
+    }
+
+    /// `nodeUID` changes when the Node is deleted and registered again. With the old one, the lease would be garbage.
+    private func write(_ known: JSON, _ nodeUID: String) async throws(StatusError) -> JSON {
         let name = configuration.nodeName
         var lease = known
+        let owner: JSON = ["apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)]
+        lease["metadata", "ownerReferences"] = .array([owner] + known.ownerReferences.filter { $0["kind"] != "Node" })
         lease["spec", "holderIdentity"] = .string(name)
         lease["spec", "leaseDurationSeconds"] = .int(configuration.leaseSeconds)
         lease["spec", "renewTime"] = .string(TimeText.microText(Clock.now()))
@@ -66,15 +81,10 @@ struct NodeLease {
             : try await client.update(.leases, namespace: Self.namespace, name: name, lease)
     }
 
-    private func fresh(_ nodeUID: String) -> JSON {
-        let name = configuration.nodeName
-        let owner: JSON = [
-            "apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)
-        ]
-        return [
+    private var fresh: JSON {
+        [
             "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
-            "metadata": ["name": .string(name), "namespace": .string(Self.namespace), "ownerReferences": [owner]],
-            "spec": [:]
+            "metadata": ["name": .string(configuration.nodeName), "namespace": .string(Self.namespace)]
         ]
     }
 }

@@ -1,5 +1,4 @@
-// `/healthz` for programs of this machine, which ask without credentials whether the kubelet works: 127.0.0.1:10248 of
-// every Kubernetes node.
+// The kubelet's unauthenticated health endpoint, `/healthz` on 127.0.0.1:10248, as on every Kubernetes node.
 import Logging
 import NIOCore
 import NetHTTP
@@ -8,10 +7,10 @@ import System
 
 struct HealthPort: Sendable {
     let port: Int
-    /// When the kubelet last looked at all pods; nil: not yet.
+    /// When the kubelet last polled all pods; nil before the first time.
     let lookedAt: @Sendable () -> Nanoseconds?
 
-    /// nil when the port is taken: that is reported, and the kubelet does without it.
+    /// Starts the health server. If the port is in use, logs that and returns nil; the kubelet runs without it.
     func start(group: any EventLoopGroup, logger: Logger) async -> HTTPServer? {
         let service = HTTPClosureService { request, response in
             guard request.path == "/healthz" else { return response.plain(404, "404 page not found\n") }

@@ -1,6 +1,6 @@
-// Authenticates and authorises the kubelet's callers: a verified client certificate or a token that the API confirms,
-// then a question to the API whether the caller has the right. Anonymous calls are refused. Answers are kept for
-// seconds, within a limit.
+// Authenticates and authorizes requests to the kubelet. The caller needs a verified client certificate or a token that
+// passes a TokenReview; a SubjectAccessReview then checks its permission. Anonymous requests are refused. Results are
+// cached for a few seconds.
 import API
 import NetHTTP
 import NetPKI
@@ -36,7 +36,7 @@ final class KubeletAuthority: Sendable {
         self.nodeName = nodeName
     }
 
-    /// nil: the request does not prove who calls.
+    /// The authenticated caller; nil if the request has no valid credentials.
     func caller(_ request: HTTPRequest) async throws(StatusError) -> KubeletCaller? {
         if let certificate = request.clientCertificate {
             return KubeletCaller(

@@ -1,4 +1,5 @@
-// The usage of the node's pods, for scrapers and for `kubectl top`. The folder `Stats` collects and formats it.
+// The kubelet's endpoints for resource usage, used by Prometheus and `kubectl top`. The code in `Stats` collects and
+// formats the data.
 import API
 import CRI
 import Logging
@@ -31,7 +32,7 @@ extension KubeletService {
         executor.times.set(wanted: wanted, ready: ready)
     }
 
-    /// The check is made now: nobody may ask for the kubelet's health otherwise.
+    /// Runs the health check now, because nothing else may have requested it.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
         let silence = loop.lookedAt.map { Clock.steady() &- $0 } ?? 0
         health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.lookSilenceMax)

@@ -1,6 +1,6 @@
-// `pod-resources/kubelet.sock`: which devices, processors and memory each container has for itself, for programs of this
-// node. Exporters of GPU metrics name pods by it, and Multus finds the network cards of a pod (PodResources v1, KEP-606).
-// Its answers come from the ledgers by which the kubelet gives these things; it changes nothing.
+// The PodResources v1 API (KEP-606) on `pod-resources/kubelet.sock`. It tells local programs, such as GPU metric
+// exporters and Multus, which devices, CPUs and memory each container has. It only reads the kubelet's allocation
+// records.
 import API
 import Logging
 import NIOCore
@@ -13,7 +13,7 @@ import System
 
 package struct PodResources: GRPCService {
     private static let service = "/v1.PodResourcesLister/"
-    /// Of exporters from before 2020. Its answer has the same fields with the same numbers.
+    /// The method that exporters from before 2020 call. Its response has the same fields with the same numbers.
     private static let formerList = "/v1alpha1.PodResourcesLister/List"
     private let executor: PodExecutor
     private let loop: KubeletLoop

@@ -1,6 +1,5 @@
-// `kubelet_volume_stats_*`: how full the file system behind each claim is, by which alerts find volumes that fill up.
-// Raw devices have no file system. A volume on a dead server is left out until its server answers, and never delays the
-// others for long.
+// The metrics `kubelet_volume_stats_*`: how full the file system of each PersistentVolumeClaim is. Block volumes have
+// none. A volume on an unresponsive server is left out until the server is back, and never delays the others for long.
 import API
 import Glibc
 import Logging
@@ -44,7 +43,7 @@ final class ClaimMetrics: Sendable {
     private struct State {
         var measuredAt: Nanoseconds?
         var shown: Set<[String]> = []
-        /// Whose server has not answered yet.
+        /// The claims whose measurement has not returned yet, for example because their server does not answer.
         var waiting: Set<[String]> = []
     }
     private let families: [MetricFamily]

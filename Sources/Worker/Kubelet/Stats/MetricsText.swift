@@ -21,17 +21,17 @@ struct MetricsText {
     }
 
     struct Sample {
-        /// `{a="b"}`, or nothing.
+        /// The formatted labels, `{a="b"}`; empty if there are none.
         var labels: String
         var value: String
-        /// By the wall clock; nil: the moment of reading.
+        /// The wall-clock time of the sample; nil for the time of the scrape.
         var at: Nanoseconds?
 
         init(_ labels: String, _ value: Int64, at: Nanoseconds? = nil) {
             (self.labels, self.value, self.at) = (labels, String(value), at)
         }
 
-        /// Seconds from nanoseconds, exactly.
+        /// A sample in seconds, converted from nanoseconds without rounding.
         init(_ labels: String, seconds nanoseconds: Int64, at: Nanoseconds? = nil) {
             let (whole, rest) = max(0, nanoseconds).quotientAndRemainder(dividingBy: .second)
             let fraction = String(rest + .second).dropFirst()

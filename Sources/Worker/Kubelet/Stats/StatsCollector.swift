@@ -1,6 +1,5 @@
-// Collects the usage of this node's pods: groups of the kernel, network namespaces, the runtime's figures about
-// writable layers, and the disk. One collection serves all callers within a second. It must never block its callers on
-// a user's disk.
+// Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
+// and the disk. One collection serves all callers for a second. A slow user volume must never block a caller.
 import API
 import CRI
 import Logging
@@ -12,9 +11,9 @@ import System
 
 package final class StatsCollector: Sendable {
     private static let freshFor: Nanoseconds = .second
-    /// Rates need figures that are at least this far apart.
+    /// The minimum time between the two samples of a rate.
     private static let rateOver: Nanoseconds = .seconds(5)
-    /// Walking through volumes costs the disk.
+    /// How long the usage of volumes is cached, because measuring it loads the disk.
     private static let volumesFreshFor: Nanoseconds = .seconds(60)
 
     private struct Sample {
@@ -23,7 +22,7 @@ package final class StatsCollector: Sendable {
     }
     private struct State {
         var last: (stats: NodeStats, at: Nanoseconds)?
-        /// By group path: the figure that rates are counted from, and the last rate.
+        /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
         var rates: [String: Int64] = [:]
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
@@ -51,6 +50,7 @@ package final class StatsCollector: Sendable {
         stats.at = Clock.now()
         stats.facts = executor.machine
         readNode(&stats, now)
+        stats.systemContainers = systemContainers(since: stats.bootedAt, now)
         stats.imageFS = await imageFileSystem(stats.nodeFS)
         for life in lives where life.newestSandbox != nil {
             var pod = usage(of: life, layers, now)
@@ -62,7 +62,7 @@ package final class StatsCollector: Sendable {
             Set(
                 stats.pods.flatMap { pod in
                     [pod.groupPath] + pod.containers.map(\.groupPath)
-                } + ["/"])
+                } + stats.systemContainers.map(\.groupPath) + ["/"])
         )
         let uids = Set(lives.map(\.spec.uid))
         state.withLock { state in
@@ -98,6 +98,23 @@ package final class StatsCollector: Sendable {
         stats.bootedAt = stats.at &- .seconds(uptime)
     }
 
+    /// Both groups outlive a restart of the worker, so their figures count from the machine's start.
+    private func systemContainers(since bootedAt: Nanoseconds, _ now: Nanoseconds) -> [ContainerUsage] {
+        let cgroups = executor.cgroups
+        func read(_ name: String, _ path: String?) -> ContainerUsage? {
+            guard let path, let group = cgroups.usage(path) else { return nil }
+            var usage = ContainerUsage(name: name, id: "")
+            (usage.groupPath, usage.group, usage.startedAt) = (path, group, bootedAt)
+            usage.cpuRate = rate(path, group.cpuNanoseconds, now)
+            return usage
+        }
+        let top = executor.groups(of: nil).top
+        var pods = read("pods", top)
+        let capacity = executor.machine.memoryBytes
+        pods?.limits.memoryLimitBytes = min(cgroups.memoryLimit(top) ?? capacity, capacity)
+        return [read("kubelet", cgroups.group(listedIn: Self.text("/proc/self/cgroup"))), pods].compactMap(\.self)
+    }
+
     private static func text(_ path: String) -> String {
         do throws(FileError) { return try Files.text(path, limit: 64 << 10) } catch { return "" }
     }
@@ -115,7 +132,7 @@ package final class StatsCollector: Sendable {
         }
     }
 
-    /// Billionths of a core between two samples; the last rate while they are too near.
+    /// The CPU rate between two samples in billionths of a core, or the last rate if they are too close together.
     private func rate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
         state.withLock { state in
             guard let old = state.samples[path], nanoseconds >= old.cpuNanoseconds else {
@@ -175,7 +192,7 @@ package final class StatsCollector: Sendable {
         return []
     }
 
-    /// The log and what rotation put aside; with Docker, the file of Docker's to which the log's name leads.
+    /// The size of the log and its rotated files. With Docker, the size of the file that the log links to.
     private static func logBytes(_ status: ContainerStatus) -> Int64? {
         let path = status.logPath
         guard !path.isEmpty else { return nil }
@@ -188,7 +205,7 @@ package final class StatsCollector: Sendable {
         } catch { return nil }
     }
 
-    /// Disks by the names that dashboards look for.
+    /// Replaces the disks' device numbers with the `/dev` names that dashboards expect.
     private func named(_ usage: GroupUsage) -> GroupUsage {
         var result = usage
         for i in result.disks.indices {
@@ -233,7 +250,7 @@ package final class StatsCollector: Sendable {
 }
 
 extension FileSystemUsage {
-    /// Zero everywhere when nothing is there.
+    /// The usage of the file system at `path`; all zero if it cannot be read.
     init(at path: String) {
         self.init()
         guard let found = FileSystemRoom.read(path) else { return }
@@ -244,7 +261,7 @@ extension FileSystemUsage {
 }
 
 extension GroupUsage {
-    /// As far as the runtime says, for containers whose group stands elsewhere.
+    /// The usage that the runtime reports, for containers whose cgroup is not in the expected place.
     init(_ stats: ContainerStats?) {
         self.init()
         cpuNanoseconds = stats?.cpuNanoseconds ?? 0

@@ -1,19 +1,19 @@
 // The frame by which a worker tells the others on its network which addresses it can serve, and which of them it
-// answers for. It is sent several times a second; a worker whose beacons stop is dead or cut off. Pure. Bytes from the
-// network that are no beacon give nil.
+// answers for. It is sent several times a second; a worker whose beacons stop is dead or cut off. No I/O. Bytes from
+// the network that are no beacon give nil.
 import API
 
 package struct Beacon: Hashable, Sendable {
-    /// For local use (IEEE 802, table of EtherTypes).
+    /// An EtherType that IEEE 802 reserves for local use.
     package static let etherType: UInt16 = 0x88b5
     /// More addresses are spread over several beacons, each for a range of its own.
     package static let entriesMax = 200
     /// A frame with so many passes every network that carries IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
     private static let mark: [UInt8] = Array("Tern".utf8)
-    /// The form's number, which stands behind the mark: addresses have 4 bytes in the first, 16 in the second.
+    /// The format version, which follows the marker: addresses have 4 bytes in the first, and 16 in the second.
     private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
-    /// Mark, form, preference, two addresses, a count.
+    /// The size of a beacon's head: mark, form, preference, two addresses and a count.
     private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
 
     package struct Entry: Hashable, Sendable {
@@ -23,7 +23,7 @@ package struct Beacon: Hashable, Sendable {
         package init(_ address: IPAddress, isHeld: Bool) { (self.address, self.isHeld) = (address, isHeld) }
     }
 
-    /// false: other workers should take over where they can, since the worker's node takes no new pods.
+    /// False if other workers should take over where they can, because this worker's node accepts no new pods.
     package var isPreferred: Bool
     /// The beacon says everything about the addresses in this range; those that it does not name are not served.
     package var range: ClosedRange<IPAddress>

@@ -1,5 +1,5 @@
-// ARP packets, neighbour discovery and beacons of one device, as whole frames: the kernel answers only for addresses
-// that the node has.
+// Raw Ethernet sockets on one network device, for ARP, IPv6 neighbour discovery and the workers' beacons. They are
+// needed because the kernel answers only for addresses that the node has.
 import API
 import CLinux
 import Glibc
@@ -12,7 +12,7 @@ package struct NetworkDevice: Hashable, Sendable {
 
 /// Owned by one thread.
 package final class LinkPort {
-    /// Frames that are read in one go, so that a flood does not keep the reader from sending.
+    /// The limit on the frames that are read in one go, so that a flood does not keep the reader from sending.
     static let framesMax = 2000
     private let device: NetworkDevice
     private let arp: Int32
@@ -38,8 +38,8 @@ package final class LinkPort {
 
     package var descriptors: [Int32] { [beacons, arp] + (discovery.map { [$0.frames] } ?? []) }
 
-    /// Has the device hear questions for the address, or no longer. ARP's go to all machines, but those for an IPv6
-    /// address to a group, which device and switches must know.
+    /// Subscribes the device to queries for an address, or unsubscribes it. ARP requests are broadcast, but IPv6
+    /// solicitations go to a multicast group that the device must join.
     package func hear(_ address: IPAddress, _ isHeld: Bool) throws(NetlinkError) {
         guard address.family == .v6 else { return }
         let sockets = if let discovery { discovery } else { try openDiscovery() }
@@ -70,7 +70,7 @@ package final class LinkPort {
         return (frames, groups)
     }
 
-    /// False when the kernel did not take the frame: the device is down, or its queue is full.
+    /// Sends a frame. Returns false if the kernel rejects it, because the device is down or its queue is full.
     @discardableResult
     package func send(_ frame: [UInt8]) -> Bool { Glibc.send(arp, frame, frame.count, 0) == frame.count }
 
@@ -91,8 +91,9 @@ package final class LinkPort {
 
 /// The devices on which addresses are announced.
 package enum NetworkDevices {
-    /// For each address the device whose network it belongs to, else the device with the node's own address: a router
-    /// there may lead the address to the network. Addresses that the node itself has are left out: the kernel answers.
+    /// Groups addresses by the device that announces them: the one on the address's network, or else the one with the
+    /// node's own address, where a router may route it. Addresses that the node itself has are left out, because the
+    /// kernel answers for them.
     package static func carrying(
         _ addresses: Set<IPAddress>, nodeAddress: IPAddress
     ) throws(NetlinkError) -> [NetworkDevice: Set<IPAddress>] {
@@ -102,7 +103,7 @@ package enum NetworkDevices {
         let home = places.first { $0.address == nodeAddress }?.device
         var byIndex: [UInt32: Set<IPAddress>] = [:]
         for address in addresses.subtracting(own) {
-            // A network of one address is a link to one pod.
+            // A single-address network is a link to one pod.
             let near = places.filter { !$0.range.isOneAddress && $0.range.contains(address) }
             let best = near.max { $0.range.prefix < $1.range.prefix }
             if let index = best?.device ?? home { byIndex[index, default: []].insert(address) }
@@ -118,7 +119,7 @@ package enum NetworkDevices {
 }
 
 extension Links {
-    /// Nil for a device without an Ethernet address, and for the loopback device, whose address is 0.
+    /// The Ethernet address of a device; nil if it has none, or for the loopback device, whose address is 0.
     func linkAddress(of index: UInt32) throws(NetlinkError) -> LinkAddress? {
         let replies = try socket.dump(Self.link(Int(RTM_GETLINK), index), "read link \(index)")
         let address = replies.lazy.compactMap {

@@ -1,5 +1,5 @@
-// Addresses and ranges as the kernel and nftables' scripts take them, and those that no Service and no endpoint may
-// have. Rules, routes and tables are made for one family, by the same code.
+// Formats addresses and ranges for netlink and for nftables scripts, and identifies the special addresses that no
+// Service or endpoint may have. The same code serves both IP families.
 import API
 import Glibc
 
@@ -16,11 +16,11 @@ extension IPFamily {
 }
 
 extension IPAddress {
-    /// With brackets around an IPv6 address, as ports are written behind it.
+    /// The address as it is written before a port: in brackets if it is IPv6.
     package var host: String { description.bracketed }
 
-    /// Addresses that mean something else on each machine or link: unspecified ones, loopback, link-local, multicast,
-    /// and IPv4 addresses above these. No Service and no endpoint may have one.
+    /// Whether the address means something else on each machine or link: unspecified, loopback, link-local, multicast,
+    /// or IPv4 above multicast. No Service and no endpoint may have one.
     package var isSpecial: Bool {
         if let v4 { return v4 >> 24 == 0 || v4 >> 28 >= 14 || isLoopback || isLinkLocal }
         return isUnspecified || isLoopback || isLinkLocal || isMulticast
@@ -39,7 +39,7 @@ extension CIDR {
         }
     }
 
-    /// As short as nftables' scripts write it: one address stands without its length.
+    /// The range in the notation of nftables: a single address has no prefix length.
     package var text: String { isOneAddress ? address.description : description }
 
     /// Four bytes that no other node's range has: the end of the prefix, since the ranges of nodes differ in 16 bits at

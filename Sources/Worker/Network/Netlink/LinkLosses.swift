@@ -1,6 +1,6 @@
-// Learns from the kernel when a device lost something: a route or an address that another program removed, or all of
-// them, since the device went down or is gone. A look without news costs one system call, however large the cluster is.
-// It only tells that something happened: what is missing is for its caller to find out.
+// Listens to netlink notifications for a device losing routes or addresses, because another program removed them or the
+// device went down. A check without changes costs one system call, whatever the cluster's size. It reports only that
+// something was lost; the caller finds out what.
 import CLinux
 import Glibc
 
@@ -8,7 +8,7 @@ import Glibc
 package final class LinkLosses {
     private let descriptor: Int32
 
-    /// Losses from now on, in the caller's network namespace.
+    /// Starts watching for losses in the caller's network namespace.
     package init() throws(NetlinkError) {
         descriptor = socket(
             AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), NETLINK_ROUTE)
@@ -39,7 +39,7 @@ package final class LinkLosses {
             if count > 0 {
                 isLost = isLost || Self.losses(buffer[..<count]).contains(where: devices.contains)
             } else if count < 0, errno == ENOBUFS {
-                // Too much happened to be told.
+                // The socket's buffer overflowed, so notifications were lost.
                 isLost = true
             } else if count == 0 || errno != EINTR {
                 return isLost

@@ -1,6 +1,5 @@
-// Two ends of a link in the node's own network: a packet that is sent at one end arrives at the other as a pod's packet
-// does, and goes through every rule of the machine. The link is there for one question, a few milliseconds. It carries
-// no packet of others.
+// A temporary veth pair for probing the machine's firewall. A packet sent at one end arrives at the other like a pod's
+// packet, and passes all of the machine's rules. The pair exists for a few milliseconds and carries no other traffic.
 import API
 import CLinux
 import Glibc
@@ -15,7 +14,7 @@ package final class ProbeLink {
         var other: End { self == .pod ? .world : .pod }
     }
 
-    /// How long another process may ask; a link that is older was left by one that was killed.
+    /// How long another process may use the link for a probe. An older link was left by a process that was killed.
     private static let waitSecondsMax = 3
     /// `VETH_INFO_PEER` of `linux/veth.h`.
     private static let peer = 1
@@ -82,7 +81,7 @@ package final class ProbeLink {
 }
 
 extension Links {
-    /// `peer`: the number of the attribute that describes the second device.
+    /// Creates a veth pair. `peer` is the number of the attribute that describes the second device.
     fileprivate func addPair(_ first: String, _ second: String, peer: Int) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
         request.append(structure: ifinfomsg())

@@ -1,5 +1,5 @@
-// Types and values in messages of D-Bus, as far as the kubelet needs them. Pure. Signatures come from another process:
-// unknown types and ones that are nested too deep are refused.
+// Types and values in messages of D-Bus, as far as the kubelet needs them. No I/O. Signatures come from another
+// process: unknown types and ones that are nested too deep are refused.
 
 package struct BusError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String
@@ -23,7 +23,7 @@ package indirect enum BusType: Sendable, Equatable {
         (UInt8(ascii: "g"), .signature), (UInt8(ascii: "h"), .file), (UInt8(ascii: "v"), .variant)
     ]
 
-    /// As a signature has it: `a(sv)`.
+    /// The type in the notation of a D-Bus signature: `a(sv)`.
     package var text: String {
         switch self {
         case .array(let element): return "a" + element.text

@@ -1,13 +1,11 @@
-// The top of a cgroup v2 hierarchy that is only a part of the machine's, as a container has it: the kernel gives
-// controllers to the children of such a group only while the group itself has no processes, and a container's processes
-// begin there.
-// It must never move a process on a machine whose real top it sees: systemd owns that one.
+// Prepares the root of a cgroup v2 namespace, for a worker that runs in a container. The kernel delegates controllers
+// to child cgroups only while the parent has no processes, so the container's processes must move out of it first. It
+// never moves processes in the machine's real root cgroup, which systemd owns.
 import Glibc
 import System
 
 extension Cgroups {
-    /// Moves the processes at the top into a group below it, so that pods get controllers. Returns what could not be
-    /// done.
+    /// Moves the processes in the root cgroup into a child, so that pods can get controllers. Returns the errors.
     package func clearTop() -> [FileError] {
         // The machine's real top has no `cgroup.type`, and neither has version 1.
         guard Files.exists(mount + "/cgroup.type") else { return [] }
@@ -24,7 +22,7 @@ extension Cgroups {
         } catch { return [error] }
     }
 
-    /// A process that has ended meanwhile is no error.
+    /// Moves a process into a cgroup. It is not an error if the process has ended.
     private func move(_ pid: String, to path: String) throws(FileError) {
         do throws(FileError) { try Files.set(path, pid) } catch { guard error.code == ESRCH else { throw error } }
     }

@@ -1,8 +1,8 @@
-// Changes of groups for callers that must not wait themselves.
+// Runs blocking cgroup changes on other threads, for async callers.
 import System
 
 extension Cgroups {
-    /// Runs `body` on a thread of its own, a few at a time: systemd does one thing after the other anyway.
+    /// Runs `body` on its own thread, a few at a time: systemd does one thing after the other anyway.
     package func wait<Value: Sendable>(
         _ group: String, _ body: @escaping @Sendable (Cgroups) throws -> Value
     ) async throws -> Value {

@@ -1,12 +1,12 @@
-// The pods' cgroups: made before a pod's sandbox with the pod's own limits, changed by a resize, removed after it, and
-// read for metrics. A group whose name ends with `.slice` is a unit of systemd, which makes, limits and ends it; calls
-// then wait. `CgroupLayout` hides the differences between versions 1 and 2. Best effort where the kernel lacks a
-// controller; it must never touch a group outside `PodGroups.top`.
+// Manages the pods' cgroups: creates one with the pod's limits before its sandbox, updates it on a resize, removes it
+// afterwards, and reads it for metrics. A cgroup named `*.slice` is managed through systemd, and those calls block.
+// `CgroupLayout` hides the differences between v1 and v2. Missing controllers are tolerated. It never touches a cgroup
+// outside `PodGroups.top`.
 import CRI
 import Glibc
 import System
 
-/// One version of the kernel's interface: where groups stand and which file says what. Pure but for reading.
+/// One version of the kernel's cgroup interface: the paths of cgroups and the meaning of their files. It only reads.
 protocol CgroupLayout: Sendable {
     /// The directories below which every group exists.
     var hierarchies: [String] { get }
@@ -38,8 +38,8 @@ package struct Cgroups: Sendable {
     /// Whether a group has a file of version 2: some depend on how the kernel was built and started.
     package func has(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
 
-    /// Makes the group with everything above it and sets the limits. Returns what the kernel refused; throws when
-    /// systemd does not make the group.
+    /// Creates the cgroup with its parents and sets the limits. Returns the kernel's errors; throws if systemd does not
+    /// create the cgroup.
     package func make(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
         try startSlices(group, resources)
         var problems: [FileError] = []
@@ -49,7 +49,8 @@ package struct Cgroups: Sendable {
         return problems + write(layout.limits(group, resources))
     }
 
-    /// systemd makes no controller's directory that it does not know: those are made like any other group's.
+    /// systemd creates no directories for controllers that it does not know, so these are created like those of any
+    /// other cgroup.
     private func startSlices(_ group: String, _ resources: ContainerResources) throws {
         guard Self.unit(group) != nil else { return }
         var (parent, path) = ("-.slice", "")
@@ -82,7 +83,7 @@ package struct Cgroups: Sendable {
         problems += write(try layout.preparation(path))
     }
 
-    /// Changes the limits of a group that exists. Returns what the kernel refused.
+    /// Changes the limits of an existing cgroup. Returns the kernel's errors.
     package func limit(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
         if let unit = Self.unit(group) {
             try units.set(unit, SliceProperties.limits(resources, isVersion2: isVersion2))
@@ -111,7 +112,7 @@ package struct Cgroups: Sendable {
 
     private func remove(_ group: String, endsProcesses: Bool) throws -> [FileError] {
         if let unit = Self.unit(group), exists(group) {
-            // systemd would ask each process and wait.
+            // systemd would signal each process and wait for it.
             if endsProcesses { try killTree(layout.processes(group)) }
             try units.stop(unit)
         }
@@ -148,7 +149,7 @@ package struct Cgroups: Sendable {
         return false
     }
 
-    /// Processes of other PID namespaces are listed as 0: they are none of this kubelet's.
+    /// Kills the processes of a cgroup. Those of other PID namespaces are listed as 0, and are skipped.
     private func killProcesses(_ path: String) throws(FileError) {
         for line in try Files.text(path + "/cgroup.procs").split(separator: "\n") {
             if let process = pid_t(line), process > 1 { kill(process, SIGKILL) }
@@ -163,13 +164,26 @@ package struct Cgroups: Sendable {
     /// The limit of a group's memory in bytes; nil without one.
     package func memoryLimit(_ group: String) -> Int64? { GroupFile.number(layout.memoryLimitFile(group)) }
 
-    /// The group of one of the pod's containers, to which each runtime gives a name of its own.
+    /// The cgroup of one of the pod's containers. Each runtime names it differently.
     package func group(of container: String, in pod: String) -> String {
         let names =
             Self.unit(pod) == nil
             ? [container, "crio-\(container)"]
             : ["cri-containerd", "crio", "docker"].map { "\($0)-\(container).scope" }
         return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
+    }
+
+    /// The group that counts a process's memory, from the text of its `/proc/<pid>/cgroup`. nil for the top, whose
+    /// figures are the whole machine's, and for a group outside this cgroup namespace.
+    package func group(listedIn text: String) -> String? {
+        for line in text.split(separator: "\n") {
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3,
+                isVersion2 ? fields[1].isEmpty : fields[1].split(separator: ",").contains("memory")
+            else { continue }
+            return fields[2] == "/" || fields[2].hasPrefix("/..") ? nil : String(fields[2])
+        }
+        return nil
     }
 
     /// A process of the group, or of one right below it, where crun puts them; nil when there is none.

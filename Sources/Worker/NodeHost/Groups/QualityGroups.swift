@@ -1,5 +1,5 @@
-// The groups of the pods' QoS classes. The CPU weight of Burstable pods beside Guaranteed ones follows from the sum of
-// their requests; BestEffort pods get the CPU time that the others leave.
+// The cgroups of the QoS classes. The CPU weight of the Burstable class follows from the sum of its pods' requests;
+// BestEffort pods get the CPU time that is left.
 import API
 import CRI
 import Pods
@@ -13,7 +13,7 @@ package final class QualityGroups: Sendable {
     }
     private let cgroups: Cgroups
     private let milliCPU: Int64
-    /// Of all pods together: what the operator reserves is left to the machine's other programs.
+    /// The memory limit of all pods together. It leaves the reserved memory to the machine's other programs.
     private let memoryBytesMax: Int64
     private let processesMax: Int64
     /// The state in place; it is written under the lock, so that the last one stays.
@@ -23,17 +23,18 @@ package final class QualityGroups: Sendable {
         self.cgroups = cgroups
         let reserved = machine.reserved
         milliCPU = max(0, machine.milliCPU - reserved.milliCPU)
-        // A limit of an earlier start goes, too.
+        // This also removes a limit from an earlier start.
         memoryBytesMax = reserved.memoryBytes > 0 ? max(1, machine.memoryBytes - reserved.memoryBytes) : -1
         processesMax = max(1, machine.processesMax - reserved.processes)
     }
 
-    /// Does not wait for a change that is under way: systemd may take long.
+    /// Does not wait for a change that is in progress: systemd may take long.
     package func isShared(burstable amount: Int64, _ groups: PodGroups) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }
 
-    /// Returns what the kernel refused; throws when systemd does not make the groups.
+    /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
+    /// cgroups.
     package func share(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)

@@ -1,5 +1,5 @@
-// The places of the pods' control groups as the runtime wants them now. It is asked at the start and again from time to
-// time, since its configuration may change while the worker runs.
+// Tracks the container runtime's cgroup driver, which determines the paths of pods' cgroups. The runtime is asked at
+// startup and then periodically, because its configuration may change.
 import CRI
 import Pods
 import Synchronization
@@ -8,7 +8,7 @@ import System
 package final class RuntimeGroups: Sendable {
     private let runtime: any ContainerRuntime
     private let root: String
-    /// nil: the kubelet makes no groups, and the runtime is not asked.
+    /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups and so does not ask the runtime.
     private let finding: Mutex<DriverFinding?>
 
     package init(root: String = "/", _ finding: DriverFinding?, runtime: any ContainerRuntime) {
@@ -16,7 +16,7 @@ package final class RuntimeGroups: Sendable {
         self.finding = Mutex(finding)
     }
 
-    /// nil while the driver is unknown.
+    /// The paths of the pods' cgroups; nil while the cgroup driver is unknown.
     package var known: PodGroups? {
         finding.withLock { finding in
             guard let finding else { return PodGroups(root: root, driver: .cgroupfs) }
@@ -40,7 +40,7 @@ package final class RuntimeGroups: Sendable {
         PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
     }
 
-    /// Asks the runtime, unless it answered lately.
+    /// Asks the runtime, unless it answered recently.
     package func look() async throws(RuntimeError) {
         guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
         let answer = try await runtime.groupDriver()

@@ -1,9 +1,9 @@
-// Reads from the kernel's files which processors share a core, a socket and a NUMA node. That must not fail a start:
-// without the files every processor counts as a core of its own.
+// Reads from the kernel's files which CPUs share a core, a socket and a NUMA node. That must not fail a start: without
+// the files every CPU counts as a core of its own.
 import Pods
 
 extension CPUTopology {
-    /// Of this machine.
+    /// Reads this machine's topology from sysfs.
     package static func read(_ system: String = "/sys/devices/system") -> CPUTopology {
         func number(_ path: String) -> Int? { Int(MachineFacts.line(path)) }
         let online = CPUSet(MachineFacts.line("\(system)/cpu/online"))?.numbers ?? []

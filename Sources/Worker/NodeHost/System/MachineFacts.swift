@@ -1,5 +1,5 @@
-// The machine's processors, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of
-// the module works on these values. Reading must never fail a start: what is unreadable stays unknown.
+// The machine's CPUs, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of the
+// module works on these values. Reading must never fail a start: what is unreadable stays unknown.
 import API
 import Glibc
 import Pods
@@ -7,21 +7,21 @@ import System
 
 package struct MachineFacts: Sendable, Equatable {
     package var milliCPU: Int64 = 1000
-    /// Of them, those that pods cannot request.
+    /// The CPU that is reserved, so that pods cannot request it.
     package var reservedMilliCPU: Int64 = 0
     package var memoryBytes: Int64 = 0
-    /// Of them, those that pods cannot request: upstream's hard eviction threshold, or more.
+    /// The memory that pods cannot request: upstream's hard eviction threshold, or more.
     package var reservedMemoryBytes: Int64 = 100 << 20
-    /// Bytes that are set aside in huge pages, by resource, and those of them that pods cannot request.
+    /// The bytes that are set aside in huge pages, by resource. The next field has the part that pods cannot request.
     package var hugePages: [String: Int64] = [:]
     package var reservedHugePages: [String: Int64] = [:]
     package var swapBytes: Int64 = 0
-    /// Process ids that the kernel gives.
+    /// The kernel's limit on process IDs.
     package var processesMax: Int64 = 32768
     package var diskBytes: Int64 = 0
-    /// Of them, those that pods cannot request.
+    /// The storage that pods cannot request.
     package var reservedStorageBytes: Int64 = 0
-    /// Amounts that an operator keeps from all pods together.
+    /// The amounts that the operator reserves, which no pod may use.
     package var reserved = ReservedAmounts()
     package var machineID = ""
     package var systemUUID = ""
@@ -30,12 +30,12 @@ package struct MachineFacts: Sendable, Equatable {
     package var osImage = "Linux"
     package var architecture = "amd64"
     package var hasAppArmor = false
-    /// The folder `thermal_throttle` of each processor that has one.
+    /// The folder `thermal_throttle` of each CPU that has one.
     package var throttlingPaths: [String] = []
 
     package init() {}
 
-    /// Reads the machine; what cannot be read keeps its default.
+    /// The maximum number of paths that `throttlingPaths` lists.
     private static let throttlingPathsMax = 32
 
     package static func read(rootDirectory: String) -> MachineFacts {
@@ -61,7 +61,7 @@ package struct MachineFacts: Sendable, Equatable {
         return facts
     }
 
-    /// Takes in the huge pages and what is reserved on each NUMA node.
+    /// Records the huge pages, and the memory that is reserved on each NUMA node.
     package mutating func set(_ machine: MachineMemory, reserved: [Int: [String: Int64]]?) {
         hugePages = machine.hugePages
         for (name, bytes) in (reserved ?? [:]).values.joined() {
@@ -119,7 +119,7 @@ package struct Disk: Sendable, Equatable {
 /// Room on a file system in bytes and in files.
 package struct FileSystemRoom {
     package private(set) var disk: Disk
-    /// Unlike the free ones, these do not count what only root may fill.
+    /// The bytes in use. Blocks that are reserved for root count neither as used nor as free.
     package var usedBytes: Int64
     package private(set) var inodes: Int64
     package var freeInodes: Int64
@@ -130,7 +130,7 @@ package struct FileSystemRoom {
         return FileSystemRoom(found)
     }
 
-    /// Servers and programs behind a volume name any numbers, also the largest ones for "no limit".
+    /// A volume's server may report any numbers, including the maximum for "no limit".
     package init(_ found: statvfs) {
         func bytes(_ blocks: UInt) -> Int64 {
             let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)

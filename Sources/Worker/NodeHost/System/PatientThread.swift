@@ -1,13 +1,12 @@
-// Runs file operations on paths that users name, each on a thread of its own: a path on a dead network file system
-// blocks its caller in the kernel, perhaps for ever. The threads that serve the rest of the worker must never wait for
-// one.
+// Runs a file operation on a user-supplied path on its own thread, with a timeout. A dead network file system can block
+// a thread in the kernel forever, and the worker's other threads must never be affected.
 import CLinux
 import Glibc
 import Synchronization
 import System
 
 package enum PatientThread {
-    /// Operations that may hang together; beyond it new ones are refused.
+    /// The limit on the operations that may hang at once; beyond it new ones are refused.
     static let threadsMax = 64
     package static let secondsMax: Int64 = 110
 

@@ -1,5 +1,5 @@
-// Programs of the machine that the kubelet needs: helpers that mount, plugins that know credentials. This module starts
-// no process itself; the worker brings the way to do it.
+// The interface through which the kubelet runs external programs, such as mount helpers and credential plugins. This
+// module starts no process itself; the worker supplies the implementation.
 import Pods
 
 package struct ProgramRunner: Sendable {
@@ -7,7 +7,7 @@ package struct ProgramRunner: Sendable {
         package var arguments: [String]
         /// The program's standard input.
         package var input: [UInt8]
-        /// Beside the worker's own variables.
+        /// Variables in addition to the worker's own.
         package var environment: [String: String]
         package var seconds: Int
 

@@ -1,5 +1,5 @@
-// The drivers of ResourceClaims on this node. `DriverRegistry` finds their sockets. The devices of a driver that stays
-// away are taken out of the API, since no pod could use them.
+// The DRA drivers (for ResourceClaims) that are registered on this node; `DriverRegistry` finds their sockets. When a
+// driver stays away, its ResourceSlices are deleted, because no pod could use its devices.
 import API
 import CRI
 import Logging
@@ -11,20 +11,20 @@ import Synchronization
 import System
 
 package final class ClaimDrivers: Sendable {
-    /// As long as upstream waits.
+    /// The timeout of a call to a driver, as in upstream.
     private static let timeout = TimeAmount.seconds(45)
     private static let goneAfter: Nanoseconds = .seconds(30)
 
     private struct Driver {
         var channel: GRPCChannel
         var package: String
-        /// On which it registered.
+        /// The socket on which the driver registered.
         var socket: String
     }
     private struct State {
-        /// Several sockets may register one driver while it is replaced; the last one counts.
+        /// The registrations by driver. There may be several while a driver is replaced; the last one counts.
         var drivers: [String: [Driver]] = [:]
-        /// When the devices of a driver go from the API; "": those of all drivers.
+        /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
         var wipes: [String: Nanoseconds] = ["": 0]
     }
 
@@ -83,8 +83,8 @@ package final class ClaimDrivers: Sendable {
         for driver in all { await driver.channel.close() }
     }
 
-    /// Takes the devices of absent drivers out of the API. A kubelet that starts does it for all: it does not know yet
-    /// which drivers come back.
+    /// Deletes the ResourceSlices of absent drivers. A starting kubelet does this for all drivers, because it does not
+    /// know yet which will return.
     func wipe() async {
         let now = Clock.steady()
         for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {

@@ -1,5 +1,5 @@
-// Which devices the pods of this node have, one small file in each pod's directory: a kubelet that starts again must
-// not give them away a second time.
+// On-disk records of the devices that device plugins allocated to pods, one small file in each pod's directory. They
+// keep a restarted kubelet from allocating a device twice.
 import API
 import Pods
 import System
@@ -29,7 +29,7 @@ struct DeviceRecords: Sendable {
             JSON.object(JSONObject(uniqueMembers: members)).serialized(), to: path, mode: 0o600, isDurable: true)
     }
 
-    /// nil when the pod has none; a record that cannot be read is an error, since its devices may be in use.
+    /// Reads a pod's devices; nil if it has none. An unreadable record is an error, since its devices may be in use.
     func read(_ uid: String) throws -> DeviceLedger.PodGrants? {
         let path = path(uid)
         guard Files.exists(path) else { return nil }

@@ -1,7 +1,6 @@
-// Where volumes of CSI drivers are on this machine, and the notes beside them. A note is on disk before the driver is
-// first called for a volume, and is deleted after the driver has released it: a kubelet that starts again finds
-// everything that an earlier one began. Directories and notes have upstream's names, since drivers' manifests mount
-// them.
+// The directories of CSI volumes on this machine, and the on-disk records beside them. A record is written before the
+// first call to the driver, and deleted after the driver has released the volume. So a restarted kubelet finds
+// everything that was begun. The paths match the Kubernetes kubelet's, because drivers' manifests mount them.
 import API
 import System
 
@@ -15,7 +14,7 @@ struct DriverRecord: Sendable, Equatable {
     var handle: String
     var node: String
     var isEphemeral: Bool
-    /// "": the driver needs no attachment.
+    /// The name of the VolumeAttachment; empty if the driver needs none.
     var attachment = ""
     /// The driver has published the volume and its files have their owner.
     var isPublished = false
@@ -53,7 +52,8 @@ struct DriverRecord: Sendable, Equatable {
             JSON(members).serialized(), to: directory + "/" + Self.fileName, mode: 0o600, isDurable: true)
     }
 
-    /// nil: there is none. A note that cannot be read is an error, because its volume may be mounted.
+    /// Reads the record in a directory; nil if there is none. An unreadable record is an error, because its volume may
+    /// be mounted.
     static func read(_ directory: String) throws -> DriverRecord? {
         let path = directory + "/" + fileName
         guard Files.exists(path) else { return nil }
@@ -84,8 +84,8 @@ struct DriverFolders: Sendable {
 
     func subPaths(of uid: String) -> String { "\(root)/pods/\(uid)/volume-subpaths" }
 
-    /// Directories and notes of a pod's volumes. Where a note cannot be read, the one that `node` made when it staged
-    /// the volume says the same; nil: there is none either.
+    /// The directories and records of a pod's volumes. An unreadable record is replaced by the one that `node` wrote
+    /// when it staged the volume, or by nil if that is missing too.
     func published(
         to uid: String, on node: String, unreadable: (any Error) -> Void
     ) -> [(directory: String, record: DriverRecord?)] {
@@ -121,7 +121,7 @@ struct DriverFolders: Sendable {
         }
     }
 
-    /// Unmounts what a driver left in a volume's directory, and removes that.
+    /// Unmounts anything that a driver left in a volume's directory, and removes the directory.
     static func clear(_ directory: String) throws(FileError) {
         for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) }
         try Files.removeTree(directory)

@@ -1,6 +1,6 @@
-// Volumes of CSI drivers for the pods of this node: attached, staged once a node, published to each pod, and all of
-// that back. Drivers take every call twice, so whatever an earlier kubelet began is simply done again or undone. A
-// volume is never unstaged while a pod has it, and never mounted before the API knows that this node uses it.
+// The lifecycle of CSI volumes on this node: wait for the attachment, stage once per node, publish to each pod, and the
+// reverse. CSI calls are idempotent, so after a restart any unfinished step is simply repeated or undone. A volume is
+// never unstaged while a pod uses it, and never mounted before the Node's status lists it as in use.
 import API
 import Glibc
 import Logging
@@ -21,7 +21,7 @@ package final class DriverVolumes: Sendable {
     }
     private struct State {
         var ledger = DriverLedger()
-        /// By pod and volume.
+        /// The mounted volumes, by pod and volume.
         var mounted: [String: [String: Mounted]] = [:]
         /// Volumes that this kubelet has staged itself.
         var staged: Set<String> = []
@@ -59,7 +59,7 @@ package final class DriverVolumes: Sendable {
         state.withLock { $0.mounted[uid]?.sorted { $0.key < $1.key }.map(\.value) ?? [] }
     }
 
-    /// Finds what an earlier kubelet mounted. To be called before the node's status is reported.
+    /// Finds the volumes that a previous kubelet process mounted. Must be called before the node's status is reported.
     package func restore() {
         func tell(_ error: any Error) {
             logger.error("a volume of an earlier kubelet is not known", metadata: ["error": "\(error)"])
@@ -104,7 +104,8 @@ package final class DriverVolumes: Sendable {
         }
     }
 
-    /// nil also for a damaged note: the volume is then mounted once more, and its note written again.
+    /// Reads a volume's record; nil if it is missing or damaged. The volume is then mounted again, which rewrites the
+    /// record.
     private func record(in directory: String) -> DriverRecord? {
         do { return try DriverRecord.read(directory) } catch {
             logger.warning("a note about a volume is not read", metadata: ["error": "\(error)"])
@@ -180,7 +181,7 @@ package final class DriverVolumes: Sendable {
             secrets: secrets, group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
     }
 
-    /// Where a volume is staged; nil for drivers that do not stage.
+    /// The staging path of a volume; nil if it is not staged.
     func staging(of volume: DriverVolume, _ driver: DriverClient) -> String? {
         guard driver.abilities.contains(.staging), !volume.isEphemeral else { return nil }
         return folders.staged(volume.driver, volume.handle) + "/globalmount"
@@ -196,12 +197,13 @@ package final class DriverVolumes: Sendable {
 
     // MARK: attachment
 
-    /// Waits until the volume is attached; returns what the driver's controller says about it.
+    /// Waits until the volume is attached, and returns the metadata from the driver's controller.
     func attachment(of volume: DriverVolume) async throws -> [String: String] {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
         let end = Clock.steady() &+ Self.attachWithin
         var pause = Duration.milliseconds(50)
-        // First the node says that it uses the volume, then it looks whether that is attached (`AttachedVolume`).
+        // The node first reports that it uses the volume, and only then checks that it is attached (see
+        // `AttachedVolume`).
         var node = try await report()
         while true {
             if AttachedVolume.attached(to: node).contains(volume.key) {
@@ -229,7 +231,7 @@ package final class DriverVolumes: Sendable {
     }
 }
 
-// The way back.
+// Unpublishing and unstaging.
 extension DriverVolumes {
     /// Takes a pod's volumes from it, and from the node those that no other pod has. Its containers must have ended. An
     /// error means that a driver still has a volume of the pod: the call has to be repeated.
@@ -244,13 +246,15 @@ extension DriverVolumes {
         }
         for (directory, record) in found {
             guard let record else {
-                // Nothing says which driver it was: the kernel lets go of the volume without it.
+                // The driver is unknown, so the volume is unmounted without it.
                 try DriverFolders.clear(directory)
                 continue
             }
             try await turns.pass(record.key) {
                 let driver = try self.registry.driver(record.driver)
-                try await driver.unpublish(record.handle, from: directory + "/mount")
+                if try await driver.unpublish(record.handle, from: directory + "/mount") == .unknownVolume {
+                    try await self.unmountUnknown(record, in: directory)
+                }
                 try DriverFolders.clear(directory)
                 self.state.withLock { $0.ledger.leave(record.key, uid) }
                 await self.unstage(record)
@@ -264,7 +268,7 @@ extension DriverVolumes {
         if before != inUse { await tellInUse() }
     }
 
-    /// Unstages the volumes that no pod has: what a killed kubelet, or a driver that did not answer, left behind.
+    /// Unstages the volumes that no pod uses. A killed kubelet or an unresponsive driver leaves them behind.
     package func releaseUnused() async {
         let all = folders.staged(on: nodeName) { error in
             logger.warning("a staged volume is not known", metadata: ["error": "\(error)"])
@@ -276,15 +280,17 @@ extension DriverVolumes {
         }
     }
 
-    /// A failure keeps no pod from its end: `releaseUnused` tries again.
+    /// A failure does not block the pod's termination; `releaseUnused` retries.
     private func unstage(_ record: DriverRecord) async {
         let directory = folders.staged(record.driver, record.handle)
         guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }
         state.withLock { _ = $0.staged.remove(record.key) }
         do {
             let driver = try registry.driver(record.driver)
-            if driver.abilities.contains(.staging) {
-                try await driver.unstage(record.handle, from: directory + "/globalmount")
+            if driver.abilities.contains(.staging),
+                try await driver.unstage(record.handle, from: directory + "/globalmount") == .unknownVolume
+            {
+                try await unmountUnknown(record, in: directory)
             }
             try DriverFolders.clear(directory)
         } catch {
@@ -294,6 +300,19 @@ extension DriverVolumes {
         }
         state.withLock { $0.ledger.unstage(record.key) }
         if !record.attachment.isEmpty { await tellInUse() }
+    }
+
+    /// Unmounts a volume that its driver no longer knows, since no repetition of the call would. The unmount is not
+    /// lazy: a busy mount is an error, so that the volume stays in use and attached.
+    private func unmountUnknown(_ record: DriverRecord, in directory: String) async throws {
+        try await PatientThread.run("umount", directory) {
+            for path in try Files.mountPoints(below: directory).reversed() {
+                guard umount2(path, Int32(UMOUNT_NOFOLLOW)) == 0 else { throw FileError("umount", path) }
+            }
+        }
+        logger.warning(
+            "a volume is released without its driver, which does not know it",
+            metadata: ["volume": "\(record.handle)", "driver": "\(record.driver)"])
     }
 
     /// The Node's next status says it too: nothing is lost when the API does not answer.

@@ -1,5 +1,5 @@
-// Service account tokens of pods, asked for through TokenRequest, bound to the pod, renewed at four fifths of
-// their life.
+// Fetches and caches the service-account tokens of pods, through TokenRequest. Each token is bound to its pod, and
+// renewed after 80 % of its lifetime.
 import API
 import NetPKI
 import Pods
@@ -31,7 +31,7 @@ package final class TokenSource: Sendable {
         try await valid(for: pod, audience, seconds).bytes
     }
 
-    /// The same with the time of its end, in the form of a TokenRequest's status.
+    /// A token with its expiry time, in the form of a TokenRequest's status.
     package func status(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> JSON {
         let token = try await valid(for: pod, audience, seconds)
         let end = Clock.now() &+ (token.expiresAt &- Clock.steady())

@@ -1,6 +1,6 @@
-// One small file in the directory of each pod: that the pod is this kubelet's, and which resources it was promised.
-// It outlives the kubelet. Another kubelet may keep its pods below the same root: a directory without our record is
-// never touched.
+// A small file in each pod's directory that marks the pod as this kubelet's, and records the resources allocated to it.
+// It survives restarts. Another kubelet may share the root directory, so a directory without this record is never
+// touched.
 import API
 import Pods
 import System
@@ -30,7 +30,7 @@ package struct PodRecords: Sendable {
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
     }
 
-    /// Everything that was promised, by pod. A record that cannot be read promises nothing: the spec counts.
+    /// The allocated resources of all pods, by uid. An unreadable record is skipped, so that the pod's spec counts.
     package func read() throws(FileError) -> [String: PodAllocation] {
         var found: [String: PodAllocation] = [:]
         for uid in try uids() {
@@ -48,7 +48,7 @@ package struct PodRecords: Sendable {
         return found
     }
 
-    /// nil also for a damaged record: it must not hide those of other pods.
+    /// A pod's record; nil if it is missing or damaged, so that a damaged one does not hide those of other pods.
     private func tree(_ uid: String) -> JSON? {
         do { return try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax)) } catch { return nil }
     }

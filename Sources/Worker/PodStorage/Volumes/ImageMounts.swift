@@ -1,7 +1,6 @@
-// Volumes that show an image, where the runtime's mounts cannot name one (containerd before 2.1): the image's files
-// are mounted below the pod's directory, and containers see them there as they see any other volume.
-// Each is kept by the runtime under the names of its pod and volume, so that a restarted kubelet finds it again. None
-// may outlive its pod.
+// Image volumes for runtimes that cannot mount an image themselves (containerd before 2.1). The image's files are
+// mounted under the pod's directory and passed to containers like any other volume. The runtime keeps each snapshot
+// under the names of its pod and volume, so that a restarted kubelet finds it. None may outlive its pod.
 import CLinux
 import CRI
 import Glibc
@@ -12,7 +11,7 @@ import System
 package struct ImageMounts: Sendable {
     private let runtime: any ContainerRuntime
     private let podsDirectory: String
-    /// Containers of a pod that start together share the mount.
+    /// Serializes mounts, so that containers of a pod that start together share one.
     private static let turn = Mutex(())
 
     package init(runtime: any ContainerRuntime, rootDirectory: String) {
@@ -63,7 +62,7 @@ package struct ImageMounts: Sendable {
 package struct ImageFiles: Sendable, Equatable {
     package var type: String
     package var source: String
-    /// The directory that all layers stand in; `options` name them from there.
+    /// The directory that all layers are in; `options` name them from there.
     package var base = "/"
     package var options: String
     private static let layers = "lowerdir="
@@ -83,7 +82,7 @@ package struct ImageFiles: Sendable, Equatable {
         options = ([Self.layers + short] + own.filter { $0 != list }).joined(separator: ",")
     }
 
-    /// Read-only. Leaves the calling thread in another directory.
+    /// Mounts the image read-only. Changes the calling thread's working directory.
     func mount(at path: String) throws(FileError) {
         if type == "bind" {
             try Files.bindMount(source, at: path)

@@ -1,7 +1,6 @@
-// Removes the directories of volumes that no claim uses any more. The controller writes their names into an annotation
-// of the Node (`LocalStorage`); a name goes from there when its directory is gone. A directory stays while a container
-// of this node may use it, also one whose pod the API no longer has. It touches nothing but the directories of Tern's
-// provisioner.
+// Deletes the directories of released local volumes. The controller lists their names in an annotation of the Node
+// (`LocalStorage`), and a name is removed from it once its directory is gone. A directory stays while a container on
+// this node may use it, even if the API no longer has that pod. Only directories of Tern's provisioner are touched.
 import API
 import Logging
 import NodeHost
@@ -36,7 +35,8 @@ package final class LocalVolumeKeeper: Sendable {
     @discardableResult
     static func closeFolder(below root: String) -> FileError? {
         let folder = "\(root)/\(LocalStorage.folder)"
-        // An earlier version left it open. A link leads to a directory of the administrator's, which keeps its mode.
+        // An earlier version left the directory accessible. If it is a link to an administrator's directory, that keeps
+        // its mode.
         if let found = Files.linkStatus(folder), found.isDirectory, found.permissions != 0o700 {
             do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }
         }
@@ -66,7 +66,7 @@ package final class LocalVolumeKeeper: Sendable {
         own.stop()
     }
 
-    /// False when something is left to do.
+    /// Removes the volumes that the Node lists for removal. Returns false if any remain.
     private func removeAll() async -> Bool {
         do {
             let node = try await client.get(.nodes, namespace: nil, name: configuration.nodeName)

@@ -1,11 +1,13 @@
-// Which pods of this node use a volume that is a directory here: an empty directory below each pod's own, which goes
-// after the pod's last container. So it also counts pods that the API no longer has, and outlives the kubelet.
+// Tracks which pods use each local volume, with an empty marker directory inside each pod's directory. The marker is
+// removed after the pod's last container. So the record survives a restart of the kubelet, and includes pods that the
+// API no longer has.
 import API
 import System
 
 struct LocalVolumeUses: Sendable {
     private let podsDirectory: String
-    /// In the directory of a pod that is about to give the volume's files to its group.
+    /// The name of a marker in the directory of a pod that is about to change the group ownership of the volume's
+    /// files.
     private static let unfinished = "unfinished"
 
     init(rootDirectory: String) { podsDirectory = rootDirectory + "/pods" }
@@ -22,8 +24,8 @@ struct LocalVolumeUses: Sendable {
 
     func begin(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(mark(volume, uid)) }
 
-    /// Notes that the pod uses the volume. Returns whether it has to give the files to its group: it is the first one,
-    /// or an earlier kubelet ended before it had done so.
+    /// Records that the pod uses the volume. Returns whether it must set the files' group: if it is the first user, or
+    /// if a previous kubelet process ended before that was done.
     func beginOwning(_ volume: String, by uid: String) throws(FileError) -> Bool {
         let (mark, users) = (mark(volume, uid), try users(of: volume))
         guard users.isEmpty || Files.isDirectory("\(mark)/\(Self.unfinished)") else {

@@ -41,6 +41,9 @@ package struct VolumeMounts: Sendable {
                 throw ConfigurationError(
                     "cannot find volume \"\(name)\" to mount into container \"\(container["name"]?.string ?? "")\"")
             }
+            guard !volume.isDevice else {
+                throw ConfigurationError("volume \(name) has volumeMode Block, but is specified in volumeMounts")
+            }
             let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { known[$0] } }
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression
             var result = ContainerMount(
@@ -95,7 +98,7 @@ package struct VolumeMounts: Sendable {
         }
         do throws(FileError) {
             let root = try TenantDirectory(volume)
-            // Directories that are missing get the mode of the volume: a user that may write there may write here too.
+            // Missing directories get the volume's mode, so that a user who may write to the volume may write here too.
             let file = try root.open(subPath, making: mode_t(root.status?.permissions ?? 0o750))
             return try bind(file, "\(podDirectory)/volume-subpaths/\(name)/\(container)/\(index)")
         } catch {
@@ -104,7 +107,7 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// The text of a regular file in a volume; nil when there is none. It never leads out of the volume.
+    /// The text of a regular file in a volume; nil if there is none. The path cannot escape the volume.
     package static func text(_ path: String, in volume: String) throws(FileError) -> String? {
         guard !path.hasPrefix("/"), !path.split(separator: "/").contains("..") else { return nil }
         do throws(FileError) {

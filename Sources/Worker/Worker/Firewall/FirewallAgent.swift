@@ -1,6 +1,6 @@
-// Firewalls drop packets that a machine forwards or that pods send to it, and no other table can accept a packet that one
-// table drops: pods would reach neither DNS nor the API. The worker changes no table but its own. It logs the commands
-// that make the firewall pass pods' packets, and runs them when the operator has asked for that.
+// Periodically checks whether the machine's firewall blocks pods. In nftables no table can accept a packet that another
+// table drops, so the worker's own tables cannot fix this. The agent logs the commands that open the firewall, and runs
+// them only with `--open-firewall`.
 import API
 import Logging
 import NodeHost
@@ -8,14 +8,15 @@ import NodeHost
 struct FirewallAgent {
     /// A firewall that is reloaded may lose rules, so that it must be looked at again.
     static let lookEvery: Duration = .seconds(60)
-    /// After so many looks at unchanged rules packets are sent again: sets and programs can change too.
+    /// After this many checks that find the rules unchanged, probe packets are sent again, because sets and programs
+    /// can change too.
     private static let looksMax = 10
 
     var checks: [FirewallCheck]
     var opensFirewall: Bool
     var logger: Logger
 
-    /// The last look at the firewall of one address family.
+    /// The result of the last check of one address family's firewall.
     private struct Memory {
         var fingerprint: Int?
         var looks = 0

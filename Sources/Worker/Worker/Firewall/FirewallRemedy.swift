@@ -1,6 +1,6 @@
-// The commands with which a machine's firewall passes packets of pods. An accepting rule counts only within the table
-// that drops: it belongs into the chain that drops, or to the program that manages this chain and would write it again.
-// Pure.
+// Generates the commands that make a machine's firewall accept pod traffic. An accept rule works only in the table that
+// drops the packets. So it must go into that chain, or be added through the program that manages the chain and would
+// otherwise overwrite it. No I/O.
 import API
 import Network
 
@@ -8,12 +8,12 @@ package struct FirewallRemedy: Hashable, Sendable {
     /// The program that has written a chain, or can change it.
     package enum Keeper: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
 
-    /// Marks the rules as ours in what the firewall lists.
+    /// Marks Tern's rules in the firewall's listing.
     private static let mark = "tern-pods"
 
     /// All chains of the machine, in any program's tables.
     package var chains: [ChainPlace]
-    /// What `iptables-legacy -S` prints; empty when there is no such table.
+    /// The output of `iptables-legacy -S`; empty if there is no such table.
     package var legacyRules: String
     var legacyProgram: String
     /// Whether the machine has the program `nft`.
@@ -32,7 +32,7 @@ package struct FirewallRemedy: Hashable, Sendable {
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy
         }
         let names = chains.filter { $0.family == place.family && $0.table == place.table }.map(\.chain)
-        // firewalld has a table of its own, or chains in that of iptables.
+        // firewalld has its own table, or chains in that of iptables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
         let isOfIptables = place.family != "inet" && place.table == "filter"
@@ -44,7 +44,7 @@ package struct FirewallRemedy: Hashable, Sendable {
         let keeper = keeper(of: drop.place)
         switch keeper {
         case .firewalld:
-            // Both: the first is for the next start, the second for now.
+            // Two commands: one is permanent, and one takes effect now.
             let zone = ["--zone=trusted", "--add-source=\(pods)"]
             return [["firewall-cmd", "--permanent"] + zone, ["firewall-cmd"] + zone]
         case .ufw:
@@ -67,8 +67,8 @@ package struct FirewallRemedy: Hashable, Sendable {
         }
     }
 
-    /// Whether a command of ufw would replace a rule of the machine's owner: ufw has one rule for the same packets.
-    /// `added`: what `ufw show added` prints.
+    /// Whether a ufw command would replace a rule of the machine's owner, since ufw keeps one rule for the same
+    /// packets. `added` is the output of `ufw show added`.
     package static func replaces(_ command: [String], added: String) -> Bool {
         func packets(_ words: [String]) -> [String] {
             Array(words.prefix { $0 != "comment" }).filter { !["allow", "deny", "reject", "limit"].contains($0) }

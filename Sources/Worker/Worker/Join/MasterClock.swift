@@ -1,5 +1,5 @@
-// The masters' time, asked without a look at their certificates: these are not valid on a machine whose clock is wrong.
-// Nothing but the time is believed, and it is only shown to the operator.
+// Fetches the masters' time to diagnose a wrong clock. It does not verify their certificates, because a wrong clock
+// makes them invalid. Only the time is read, and it is only shown to the operator.
 import API
 import Logging
 import NIOCore
@@ -10,7 +10,7 @@ import NetPKI
 package enum MasterClock {
     private static let answerTime = TimeAmount.seconds(5)
 
-    /// How this machine's clock differs from that of the first master that answers; nil: none does.
+    /// How this machine's clock differs from that of the first master that answers; nil if none does.
     package static func difference(
         _ masters: [Backend], group: any EventLoopGroup, logger: Logger
     ) async -> ClockDifference? {

@@ -1,7 +1,7 @@
-// Makes a machine a node. The operator gives a server, a token and the hash of the cluster's authority. The machine
-// fetches the authority's certificate and accepts it only with this hash; every later connection is verified with it.
-// The token requests the node's first certificate, and that certificate the one of the kubelet's server. A node that
-// has both requests nothing.
+// Joins a machine to the cluster as a node (TLS bootstrapping). The operator supplies a server, a token and the hash of
+// the cluster's CA. The machine fetches the CA certificate, checks it against the hash, and verifies all later
+// connections with it. It uses the token to request a client certificate, and that to request the kubelet's serving
+// certificate. A node that has both requests nothing.
 import API
 import APIClient
 import Logging
@@ -11,12 +11,12 @@ import NetHTTP
 import NetPKI
 
 package struct NodeJoin: Sendable {
-    /// Where a master hands out the authority's certificate, which is no secret.
+    /// The path at which a master serves the CA's certificate, which is public.
     static let authorityPath = "/tern/ca"
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
     private static let hashPrefix = "sha256:"
-    /// Between two requests of a service whose certificate is denied.
+    /// The pause before a service whose certificate was denied requests another.
     private static let deniedPause: Duration = .seconds(60)
 
     package var node: String
@@ -24,10 +24,10 @@ package struct NodeJoin: Sendable {
     package var address: String
     package var servers: [Backend]
     package var token: String
-    /// `sha256:` and the hexadecimal hash of the authority's certificate (its DER bytes).
+    /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
     package var authorityHash: String
     package var files: NodeFiles
-    /// Goes on waiting when no controller approves a request.
+    /// Whether to keep waiting if no controller approves a request.
     package var waitsForAdministrator = false
 
     package init(
@@ -48,8 +48,8 @@ package struct NodeJoin: Sendable {
             && parts.joined().utf8.allSatisfy { ($0 >= 0x30 && $0 <= 0x39) || ($0 >= 0x61 && $0 <= 0x7a) }
     }
 
-    /// The masters as operators write them: `10.0.0.1:6443`, `10.0.0.1`, `https://10.0.0.1:6443/`, with commas between
-    /// them. nil: malformed.
+    /// Parses a comma-separated list of masters such as `10.0.0.1:6443`, `10.0.0.1` or `https://10.0.0.1:6443/`; nil if
+    /// it is malformed.
     package static func servers(_ text: String) -> [Backend]? {
         let found = text.split(separator: ",").map { part -> Backend? in
             var place = String(part)
@@ -67,7 +67,7 @@ package struct NodeJoin: Sendable {
         (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)
     }
 
-    /// The hash that pins an authority.
+    /// The hash that pins a CA.
     package static func hash(ofAuthority pem: String) throws(PKIError) -> String {
         hashPrefix + (try ClientCertificate(pem: pem).fingerprintSHA256)
     }
@@ -79,7 +79,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// The error for an operator whose clock keeps certificates from being valid; nil: another cause.
+    /// The error to show if this machine's clock makes the masters' certificates invalid; nil if `error` has another
+    /// cause.
     package func clockTrouble(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {
@@ -126,7 +127,7 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// Whether this machine's files are of the cluster with the given hash, which may be one of a former authority.
+    /// Whether this machine's files are of the cluster with the given hash, which may be one of a former CA.
     package func isOfThisCluster() throws -> Bool {
         guard Files.exists(files.authority) else { return false }
         let former = Files.exists(files.formerAuthorities) ? try Files.text(files.formerAuthorities) : ""
@@ -134,7 +135,7 @@ package struct NodeJoin: Sendable {
         return try Self.pinned(try PrivateFile.read(files.authority), authorityHash) != nil
     }
 
-    /// Advice about a token that the masters do not take. Pure.
+    /// Advice about a token that the masters do not take. No I/O.
     package static func refusedToken(_ error: StatusError) -> String {
         let why = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
         return "\(why): 'tern token create --join worker' on a master prints a new command, which is valid for 24 hours"
@@ -161,7 +162,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// A service that ended here would start again and post another request, for ever.
+    /// Handles a request that was not signed in time. A service only warns: if it exited, it would restart and post
+    /// another request, for ever.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")
@@ -202,8 +204,8 @@ package struct NodeJoin: Sendable {
         throw WorkerError("cannot fetch the cluster's authority: \(last)")
     }
 
-    /// The certificate with this hash and the authorities above it, without which TLS does not trust it. Nothing
-    /// vouches for others beside it.
+    /// The certificate with this hash and the CAs above it, without which TLS does not trust it. Nothing vouches for
+    /// others beside it.
     package static func pinned(_ pem: String, _ hash: String) throws(PKIError) -> String? {
         guard hash.hasPrefix(hashPrefix) else { return nil }
         return try TrustBundle.chain(from: String(hash.dropFirst(hashPrefix.count)), in: pem)

@@ -1,5 +1,5 @@
-// Asks the cluster for a certificate: makes a key that never leaves this machine, posts a CertificateSigningRequest,
-// and waits until a controller has signed it or an administrator has refused it.
+// Requests a certificate from the cluster. It generates a key that never leaves this machine, posts a
+// CertificateSigningRequest, and waits until that is signed or denied.
 import API
 import NetPKI
 
@@ -27,7 +27,7 @@ package struct SigningRequest: Sendable {
 
     /// Returns the certificate with its key; throws when it is refused. `earlier`: the same request, posted before.
     /// `keep` is given a new one before it is posted. `isLate` is called with the request's name when no controller
-    /// signs it in time: it throws to give up, else the wait goes on, for an administrator.
+    /// signs it in time: it throws to give up, else the wait continues, for an administrator.
     package func run(
         through client: any ObjectClient, within time: Duration = .seconds(waitSecondsMax),
         earlier: PostedRequest? = nil, keep: (PostedRequest) throws -> Void = { _ in },
@@ -48,15 +48,15 @@ package struct SigningRequest: Sendable {
                 case .undecided: if !isKnownAsLate { try isLate(posted.name) }
                 }
             } catch let error as StatusError where error.code >= 500 && isKnownAsLate {
-                // The masters are away: another request would not be decided sooner.
+                // The masters are unreachable, so another request would not be decided sooner.
             }
             (time, isKnownAsLate) = (.zero, true)
             try await Task.sleep(for: Self.latePollEvery)
         }
     }
 
-    /// Makes a key and asks for its certificate. The name comes from here, so that a command that is interrupted at any
-    /// moment finds its request again: nobody else gets this node's name for some minutes.
+    /// Generates a key and requests its certificate. The request's name is chosen here, so that an interrupted command
+    /// can find it again. That matters because the node's name stays reserved for some minutes.
     package func post(
         through client: any ObjectClient, keep: (PostedRequest) throws -> Void = { _ in }
     ) async throws -> PostedRequest {
@@ -86,7 +86,7 @@ package struct SigningRequest: Sendable {
             usages: [purpose == .serving ? .server : .client])
     }
 
-    /// The object to be posted. Pure.
+    /// The object to be posted. No I/O.
     package static func object(_ requestPEM: String, _ purpose: Purpose) -> JSON {
         let isServing = purpose == .serving
         return [
@@ -101,7 +101,7 @@ package struct SigningRequest: Sendable {
         ]
     }
 
-    /// Why the request will never be signed; nil while it may. Pure.
+    /// Why the request will never be signed; nil while it may. No I/O.
     package static func refusal(_ request: JSON) -> String? {
         for condition in request["status", "conditions"]?.elements ?? [] {
             let type = condition["type"]?.string ?? ""

@@ -1,5 +1,6 @@
-// Ends what outlives a worker's program: containers, containerd, their mounts and cgroups, devices, routes and tables
-// of the pods' network. The program must have ended, or it starts everything again. Data on disks stay.
+// Removes everything that outlives the worker process: containers, containerd, their mounts and cgroups, and the
+// devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them. Data
+// on disk stays.
 import NodeHost
 import System
 import CRI
@@ -31,7 +32,8 @@ package struct WorkerRemains {
         }?.pid
     }
 
-    /// `graceSeconds`: how long containers have between SIGTERM and SIGKILL. Returns what could not be removed.
+    /// Stops the containers and removes their remains. They get `graceSeconds` between SIGTERM and SIGKILL. Returns
+    /// descriptions of anything that could not be removed.
     package func end(graceSeconds: Int) -> [String] {
         var left = endProcesses(graceSeconds)
         func attempt(_ step: () throws -> Void) {
@@ -53,7 +55,7 @@ package struct WorkerRemains {
 
     private func endProcesses(_ graceSeconds: Int) -> [String] {
         let pods = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
-        // As a runtime stops containers: the first process of each is asked.
+        // As a runtime does, sends the signal to the first process of each container.
         for pid in ProcessTable.read().children(of: pods) { kill(pid, SIGTERM) }
         waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: pods).isEmpty }
         let runtime = "\(dataDirectory)/containerd/config.toml"
@@ -92,7 +94,7 @@ package struct WorkerRemains {
         try NetworkFile(logger: Logger(label: "tern.worker")).remove()
     }
 
-    /// The lines `table FAMILY NAME` of ours, in what nftables prints.
+    /// The lines `table FAMILY NAME` of Tern's tables in a listing of nftables.
     package static func ownTables(_ listing: String) -> [String] {
         listing.split(separator: "\n").map(String.init).filter { line in
             let words = line.split(separator: " ")

@@ -1,5 +1,4 @@
-// The few settings of the kernel's network that a node needs, as kube-proxy and the overlays of other distributions
-// make them.
+// The network sysctls that a node needs, as kube-proxy and other overlay networks set them.
 import API
 import Glibc
 import Logging
@@ -18,7 +17,7 @@ struct KernelSetting {
         }
     }
 
-    /// Written in place: these are no files that could be replaced.
+    /// Sets the value. The file is written in place, because kernel files cannot be replaced.
     func set(_ number: Int) throws(FileError) {
         if value == number { return }
         try Files.set(path, "\(number)\n")
@@ -35,8 +34,19 @@ package enum NetworkSettings {
     /// the kernel asks whether another machine has them.
     private static let wantedV6 = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
 
-    /// A setting that cannot be made (a container without the right) is reported, and the worker goes on. `addresses`:
-    /// the node's own.
+    /// The settings of connection tracking exist only once its module is loaded. On a machine that has just started and
+    /// has no firewall, the worker's own rules would load it, after the settings were due. Tests name another folder.
+    package static func loadTracking(
+        in folder: String = "/proc/sys", _ logger: Logger, run: ([String]) throws -> Void = { try Subprocess.run($0) }
+    ) {
+        guard KernelSetting("net/netfilter/nf_conntrack_max", in: folder).value == nil else { return }
+        do { try run(["modprobe", "nf_conntrack"]) } catch {
+            logger.warning("kernel setting: connection tracking is not loaded, and keeps its defaults: \(error)")
+        }
+    }
+
+    /// A setting that cannot be made (a container without the right) is reported, and the worker continues.
+    /// `addresses`: the node's own.
     package static func apply(_ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger) {
         var settings = wanted
         if families.contains(.v6) { settings += keptRoutes(addresses, logger) + wantedV6 }
@@ -45,9 +55,9 @@ package enum NetworkSettings {
         }
     }
 
-    /// A machine that begins to forward IPv6 forgets the routes that its routers announced, its way to the internet
-    /// among them, unless the interface is set to listen to routers all the same (2). The node's interface is set
-    /// before a router has announced anything, too. Pods' interfaces never are.
+    /// Preserves routes from router advertisements. A machine that enables IPv6 forwarding drops them, including its
+    /// default route, unless the interface has `accept_ra` 2. The node's interface gets that setting even before any
+    /// advertisement; pods' interfaces never do.
     private static func keptRoutes(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
         do {
             return try LocalAddresses.devicesWithRouters(addresses).map { "net/ipv6/conf/\($0)/accept_ra" }

@@ -1,6 +1,5 @@
-// Gives back memory that only the start of a process needed: pages of code and tables that the loader and the first
-// seconds read. They are clean copies of files and come back by themselves when they are touched. Pages that were ever
-// written are left alone.
+// Releases memory that only the startup needed: pages of code and tables that were read in the first seconds. They are
+// clean file-backed pages, which the kernel reloads on demand. Pages that were ever written are left alone.
 import CLinux
 import Glibc
 
@@ -8,14 +7,14 @@ package enum ProcessMemory {
     static let firstAfter: Duration = .seconds(5)
     static let every: Duration = .seconds(60)
 
-    /// For processes with few threads that allocate little: two heaps instead of eight a core, and what is free at
-    /// their ends goes back to the system. Call before the first thread.
+    /// Limits malloc to two arenas instead of eight per core, and lets it return free memory at their ends to the
+    /// system. For processes with few threads that allocate little. Call it before the first thread starts.
     package static func limitHeaps() { tern_limit_heaps(2) }
 
     /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.
     private static let trimmedHeapBytesMax = 256 << 20
 
-    /// Releases now and then, for the life of the process. The heap is trimmed when this returns `freeBytesMin` at
+    /// Releases periodically, for the life of the process. The heap is trimmed when this returns `freeBytesMin` at
     /// least.
     package static func keepSmall(freeBytesMin: Int) {
         Task.detached(priority: .background) {
@@ -38,7 +37,7 @@ package enum ProcessMemory {
     }
 }
 
-/// Reads `/proc/PID/smaps`. Pure.
+/// Reads `/proc/PID/smaps`. No I/O.
 package enum MemoryMap {
     /// Read-only mappings of files in which this process has changed no page. (Relocated tables have changed pages.)
     package static func cleanFileRanges(_ smaps: String) -> [Range<UInt>] {

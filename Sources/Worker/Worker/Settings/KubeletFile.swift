@@ -1,6 +1,6 @@
-// Translates a KubeletConfiguration, the file that operators of other clusters have, into flags of `tern worker`: there
-// is one list of settings, and a flag that is given wins because it comes later. Fields without a counterpart are told
-// by name; a value of the wrong type is an error. Pure.
+// Translates a KubeletConfiguration file into flags of `tern worker`, so that there is only one list of settings.
+// Command-line flags come later and so take precedence. Unsupported fields are reported by name, and a value of the
+// wrong type is an error. No I/O.
 import API
 import NodeHost
 
@@ -8,9 +8,9 @@ package struct KubeletFile: Sendable {
     /// The result of one field of the file.
     package struct Setting: Sendable, Hashable {
         package var field: String
-        /// Without dashes.
+        /// The flag's name, without dashes.
         package var flag: String
-        /// nil: the flag has no value.
+        /// The flag's value; nil if it has none.
         package var value: String?
 
         package var argument: String { value.map { "--\(flag)=\($0)" } ?? "--\(flag)" }

@@ -1,7 +1,7 @@
-// The values of a TOML file by their names, so that files can be merged name by name. Values stay as they are written.
-// As much of TOML as configurations of containerd use: arrays of tables are refused. Pure.
+// A minimal TOML parser for merging containerd configurations key by key. Values are kept as written. Arrays of tables
+// are not supported. No I/O.
 
-/// Where a file cannot be read, and why.
+/// A syntax error and its line.
 package struct TOMLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var line: Int
     package var problem: String
@@ -10,7 +10,7 @@ package struct TOMLError: Error, Sendable, Hashable, CustomStringConvertible {
 
 package struct TOMLTables: Sendable {
     private static let valuesMax = 10_000
-    /// By the names of the tables and the value's own, from the outermost on.
+    /// The values by path: the names of the enclosing tables, outermost first, and then the key.
     package private(set) var values: [[String]: String] = [:]
 
     package init(_ text: String) throws(TOMLError) {
@@ -107,7 +107,7 @@ private struct TOMLReader {
         return true
     }
 
-    /// `a."b.c".'d'`, with blanks around it.
+    /// Reads a dotted key such as `a."b.c".'d'`, with blanks around it.
     mutating func names() throws(TOMLError) -> [String] {
         var names: [String] = []
         repeat {
@@ -138,7 +138,7 @@ private struct TOMLReader {
             || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
     }
 
-    /// A value as it is written, without comments: to the end of its line, of its brackets and of its texts.
+    /// Reads a value as it is written, without comments. It ends at the first line break outside brackets and strings.
     mutating func value() throws(TOMLError) -> String {
         var (value, depth): ([UInt8], Int) = ([], 0)
         while let byte = next, byte != UInt8(ascii: "\n") || depth > 0 {

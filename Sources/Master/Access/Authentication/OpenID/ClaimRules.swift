@@ -1,5 +1,5 @@
-// Maps the claims of a token to a user, by the mappings and rules of one issuer, which are compiled once. Pure.
-// Messages are upstream's; they appear in TokenReviews.
+// Maps the claims of an OpenID Connect token to a user, with one issuer's precompiled mappings and validation rules.
+// Error messages match kube-apiserver's, and appear in TokenReviews. No I/O.
 import API
 import CEL
 import Objects
@@ -124,7 +124,7 @@ extension ClaimRules {
         }
     }
 
-    /// Empty texts, empty lists and null count as no value.
+    /// A claim expression's result as a list of strings. Empty strings and null count as no value.
     private static func list(_ value: JSON, _ title: String) throws(TokenRefusal) -> [String] {
         switch value {
         case .null: return []

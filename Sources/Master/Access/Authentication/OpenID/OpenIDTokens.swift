@@ -1,5 +1,5 @@
-// Authenticates tokens of outside issuers: finds the issuer of a token, and caches the users of verified tokens. The
-// issuers can be replaced while requests run.
+// Authenticates tokens of external OpenID Connect issuers: finds the issuer of a token, and caches the users of
+// verified tokens. The issuers can be replaced while requests run.
 import API
 import Logging
 import NIOCore
@@ -25,8 +25,10 @@ package final class OpenIDTokens: Sendable {
     private let logger: Logger
     private let state = Mutex(State())
 
-    package init(_ issuers: [IssuerRules], group: any EventLoopGroup, logger: Logger) {
-        keys = HTTPKeySource(group: group, logger: logger)
+    package init(
+        _ issuers: [IssuerRules], proxy: OutboundProxy = OutboundProxy(), group: any EventLoopGroup, logger: Logger
+    ) {
+        keys = HTTPKeySource(proxy: proxy, group: group, logger: logger)
         self.logger = logger
         replace(issuers)
     }
@@ -51,7 +53,7 @@ package final class OpenIDTokens: Sendable {
         return state.withLock { $0.issuers.first { $0.rules.url == name } }
     }
 
-    /// nil: the token is not from an outside issuer.
+    /// Verifies a token; nil if it is not from an external issuer.
     func judge(_ text: String, now: Double) -> OpenIDIssuer.Outcome? {
         if let known = state.withLock({ $0.known[text] }), known.generation == known.issuer.generation {
             known.issuer.refreshIfOld()

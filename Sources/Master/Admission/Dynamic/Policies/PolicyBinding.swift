@@ -1,4 +1,5 @@
-// A binding puts an admission policy into force. It selects the requests and the parameters.
+// The binding of an admission policy, which activates the policy and selects its requests and parameters. This file
+// also has the parts that validating and mutating policies share.
 import API
 import CEL
 import Kinds
@@ -7,10 +8,10 @@ import Objects
 struct PolicyBinding: Sendable {
     let name: String
     let policy: String
-    /// nil: all requests that the policy itself matches.
+    /// The binding's own match criteria; nil for all requests that the policy matches.
     private let criteria: MatchCriteria?
     private let parameters: ParameterReference?
-    /// `Deny`, `Warn`, `Audit`.
+    /// The binding's validation actions: `Deny`, `Warn`, `Audit`.
     let actions: [String]
 
     init(_ tree: JSON) {
@@ -119,7 +120,7 @@ struct PolicyHead: Sendable {
         self.composition = composition
     }
 
-    /// nil: the policy does not apply to this request.
+    /// The kind under which the policy matches the request; nil if it does not apply.
     func match(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> MatchedKind? {
         guard let match = criteria.match(subject.shape, name: subject.name, context.schema),
             try criteria.selects(subject, context.reader)

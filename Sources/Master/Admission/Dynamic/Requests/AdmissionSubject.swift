@@ -1,4 +1,4 @@
-// One request as webhooks and policies see it: upstream's AdmissionRequest. Pure.
+// One request as webhooks and policies see it: Kubernetes' AdmissionRequest. No I/O.
 import API
 import Access
 import CEL
@@ -11,11 +11,11 @@ package struct AdmissionSubject: Sendable {
     package var kind: GroupVersionKind
     /// The object's namespace; for a Namespace its own name.
     package var namespace: String
-    /// Empty when the server generates the name.
+    /// The object's name; empty if the server generates it.
     package var name: String
-    /// Null on delete.
+    /// The new object; null on delete.
     package var object: JSON
-    /// Null on create.
+    /// The stored object; null on create.
     package var old: JSON
     /// CreateOptions, UpdateOptions or DeleteOptions.
     package var options: JSON
@@ -41,7 +41,8 @@ package struct AdmissionSubject: Sendable {
         RequestShape(operation, resource, subresource: subresource, isInNamespace: !namespace.isEmpty)
     }
 
-    /// Requests about these kinds reach no webhook and no policy, so that a broken one can be repaired.
+    /// Whether the request is for an admission configuration. These skip all webhooks and policies, so that a broken
+    /// one can be repaired.
     var isExempt: Bool { resource.group == "admissionregistration.k8s.io" }
 
     /// The request for `match`, without objects and uid.
@@ -94,7 +95,7 @@ package struct AdmissionSubject: Sendable {
         ]
     }
 
-    /// The refusal with code 403 and upstream's text.
+    /// The 403 error with upstream's message.
     func forbidden(_ why: String) -> StatusError {
         let own = object.name.isEmpty ? object["metadata", "generateName"]?.string ?? "" : object.name
         return Status.forbidden(resource, !name.isEmpty ? name : own.isEmpty ? "Unknown" : own, why)
@@ -127,7 +128,7 @@ package struct AdmissionContext: Sendable {
         self.consultation = consultation
     }
 
-    /// The variables of expressions. As in upstream, match conditions do not see the namespace.
+    /// The variables of expressions. As in Kubernetes, match conditions do not see the namespace.
     func bindings(
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON? = nil, namespace: JSON? = nil
     ) -> [String: CELBinding] {

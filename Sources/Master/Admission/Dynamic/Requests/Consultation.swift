@@ -1,7 +1,7 @@
-// The values that one write keeps over all rounds of planning: the time, the uid of a new object, and the answers of
-// webhooks. A plan is synchronous and never waits. If it needs an answer that is missing, it records the question and
-// stops with `pause`. `ResourceStore.commit` then calls the webhook, records the answer and plans again. A plan that is
-// repeated because of another write calls a webhook again only if its question has changed.
+// The state that a write keeps across planning rounds: its timestamp, the uid of a new object, and webhook responses.
+// Planning is synchronous. When it needs a response that is missing, it records the call and throws `pause`.
+// `ResourceStore.commit` then calls the webhook, stores the response and plans again. A retry after a conflict calls a
+// webhook again only if the webhook's input has changed.
 import API
 import Access
 import Kinds
@@ -10,12 +10,12 @@ import Synchronization
 
 /// The address of a webhook and the settings of its calls.
 package struct WebhookTarget: Sendable, Hashable {
-    /// Differs for each revision of the configuration.
+    /// A value that differs for each revision of the webhook's configuration.
     package var identity: String
     package var name: String
     package var place: WebhookPlace
     package var timeoutSeconds: Int
-    /// The first version of AdmissionReview that both sides know: `v1` or `v1beta1`; nil: none.
+    /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
 
     package init(_ tree: JSON, identity: String) {
@@ -28,7 +28,7 @@ package struct WebhookTarget: Sendable, Hashable {
     }
 }
 
-/// A call of a webhook. Equal questions have equal answers.
+/// A webhook call. Equal calls share one response.
 package struct WebhookQuestion: Sendable, Hashable {
     package var webhook: WebhookTarget
     /// The AdmissionRequest without its uid.
@@ -48,8 +48,8 @@ package enum WebhookAnswer: Sendable, Hashable {
 }
 
 package final class Consultation: Sendable {
-    /// How often one write may stop for answers. Each mutating webhook takes one round, all validating ones together
-    /// take one.
+    /// The maximum number of times that one write may pause for webhooks. Each mutating webhook takes one round, all
+    /// validating ones together take one.
     static let roundsMax = 1000
 
     private struct State {
@@ -66,7 +66,7 @@ package final class Consultation: Sendable {
 
     package init() { times = RequestScope.times ?? WriteTimes() }
 
-    /// Seconds since 1970, the same in each round.
+    /// The time of the write in seconds since 1970. It is read once, and stays the same in each round.
     package func now(_ clock: () -> Double) -> Double {
         state.withLock { state in
             let now = state.now ?? clock()
@@ -84,7 +84,8 @@ package final class Consultation: Sendable {
         }
     }
 
-    /// nil: the question was recorded, and the plan must stop with `pause`.
+    /// The webhook's stored response. If there is none yet, records the call and returns nil; the plan must then throw
+    /// `pause`.
     package func answer(to question: WebhookQuestion) -> WebhookAnswer? {
         state.withLock { state in
             if let known = state.answers[question] { return known }
@@ -108,6 +109,6 @@ package final class Consultation: Sendable {
         state.withLock { state in for one in answers { state.answers[one.question] = one.answer } }
     }
 
-    /// Never reaches a client: the write is planned again with the answer.
+    /// An internal error that never reaches a client: the write is planned again with the response.
     static let pause = Status.internalError("a webhook has not been asked yet")
 }

@@ -1,4 +1,4 @@
-// The address of a webhook: as its configuration names it, as messages show it and as requests are sent. Pure.
+// A webhook's URL, in the forms for error messages and for requests. No I/O.
 import API
 import Kinds
 import NetHTTP
@@ -12,7 +12,7 @@ package struct WebhookURL {
     let authority: String
     private let text: String
 
-    /// `timeoutSeconds`: what the query tells the webhook; nil: nothing.
+    /// The URL of a webhook. `timeoutSeconds`, if given, is passed to it in the query.
     package init(_ place: WebhookPlace, timeoutSeconds: Int64? = nil) throws(WebhookFailure) {
         self.place = place
         let query = timeoutSeconds.map { "?timeout=\($0)s" } ?? ""
