@@ -100,6 +100,21 @@ import Testing
         #expect(trouble(ending)?.trouble?.contains("shop/backup") == true)
     }
 
+    @Test func `doctor names a pod that has waited over a minute for its sandbox, without events`() {
+        func starting(_ status: String, since seconds: Double) -> JSON {
+            let sandbox: JSON = [
+                "type": "PodReadyToStartContainers", "status": .string(status),
+                "lastTransitionTime": .string(Timestamp.text(Self.now - seconds))
+            ]
+            return pod(["phase": "Pending", "conditions": [sandbox]])
+        }
+        let found = Diagnosis.pods([starting("False", since: 90)], now: Self.now).first
+        #expect(found?.trouble == "it has waited 90 s for its volumes, sandbox or network")
+        #expect(found?.remedy?.hasPrefix("kubectl -n shop describe pod web") == true)
+        #expect(trouble(starting("False", since: 30)) == nil)
+        #expect(trouble(starting("True", since: 90)) == nil)
+    }
+
     @Test func `a pod that runs, has ended or is on its way has no trouble`() {
         let ready: JSON = ["type": "Ready", "status": "True", "lastTransitionTime": .string(Timestamp.text(1.7e9))]
         #expect(trouble(pod(["phase": "Running", "conditions": [ready]])) == nil)
