@@ -5,6 +5,8 @@ import API
 package struct PodTrouble: Sendable {
     /// A pod may take this long for a step before it counts as stuck.
     static let patienceSeconds = 15.0
+    /// The same for volumes and sandbox together, which may include a pull of the sandbox image.
+    private static let sandboxPatienceSeconds = 60.0
 
     private let pod: JSON
     /// Warnings about the pod, the latest last.
@@ -44,7 +46,7 @@ package struct PodTrouble: Sendable {
         if phase == "Succeeded" { return nil }
         if phase == "Failed" { return failed }
         if (pod["spec", "nodeName"]?.string ?? "").isEmpty { return unassigned }
-        return silentNode ?? containers ?? preparation ?? unready
+        return silentNode ?? containers ?? preparation ?? missingSandbox ?? unready
     }
 
     // MARK: Before a node has it
@@ -172,6 +174,15 @@ package struct PodTrouble: Sendable {
         let message = last["message"]?.string ?? ""
         let claims = reason.contains("Mount") || reason.contains("Volume")
         return found("\(reason): \(message)", claims ? kubectl("get pvc,configmaps,secrets") : describe)
+    }
+
+    /// The same steps, judged by the status alone: `tern doctor` reads no events of pods.
+    private var missingSandbox: Finding? {
+        guard pod["status", "phase"]?.string == "Pending", let sandbox = condition("PodReadyToStartContainers"),
+            sandbox["status"]?.string == "False", let text = sandbox["lastTransitionTime"]?.string,
+            let since = Timestamp.parse(text), now - since > Self.sandboxPatienceSeconds
+        else { return nil }
+        return found("it has waited \(Int(now - since)) s for its volumes, sandbox or network", describe)
     }
 
     private var unready: Finding? {
