@@ -21,6 +21,9 @@ import Testing
         #expect(results.contains("kubernetes_healthcheck{name=\"etcd\",type=\"livez\"} 1"))
         let failures = "kubernetes_healthchecks_total{name=\"storage-space\",type=\"readyz\",status=\"error\"} 2"
         #expect(results.contains(failures))
+        // Prometheus scrapes both pages as one instance; kube-prometheus drops only this series from the second.
+        let ofProcess = results.split(separator: "\n").filter { $0.hasPrefix("process_") }
+        #expect(ofProcess.map { String($0.prefix { $0 != " " }) } == ["process_start_time_seconds"])
         #expect(try server.curl("DELETE", "\(configMaps)/large").status == 200)
         #expect(try server.curl("GET", "/readyz").status == 200)
         await server.stop()
