@@ -11,8 +11,7 @@ package enum ProcessMetrics {
         let cpu = registry.counter("process_cpu_seconds_total", help: "CPU seconds used.")
         let files = registry.gauge("process_open_fds", help: "Open file descriptors.")
         let filesMax = registry.gauge("process_max_fds", help: "File descriptors that are allowed.")
-        let start = registry.gauge("process_start_time_seconds", help: "Start of the process since 1970.")
-        if let time = startTime() { start.set(time) }
+        registerStart(registry)
         registry.onCollect {
             let pages = numbers("/proc/self/statm")
             if pages.count > 1 {
@@ -24,6 +23,11 @@ package enum ProcessMetrics {
             filesMax.set(limit(RLIMIT_NOFILE.rawValue))
             virtualMax.set(limit(RLIMIT_AS.rawValue))
         }
+    }
+
+    static func registerStart(_ registry: MetricsRegistry) {
+        let start = registry.gauge("process_start_time_seconds", help: "Start of the process since 1970.")
+        if let time = startTime() { start.set(time) }
     }
 
     private static func processorSeconds() -> Double {
