@@ -26,6 +26,7 @@ final class TestServer: Sendable {
     let group: MultiThreadedEventLoopGroup
     let authority: CertificateAuthority
     let logger: Logger
+    let registry = MetricsRegistry()
 
     init(
         adjust: (inout PolicyConfiguration) -> Void = { _ in },
@@ -61,7 +62,7 @@ final class TestServer: Sendable {
         policy = Policy(rules)
         server = APIServer(
             configuration, store: encrypted ?? replica, schema: SchemaTable(), policy: policy,
-            metrics: MetricsRegistry(),
+            metrics: registry,
             group: group,
             logger: logger)
         server.start()
