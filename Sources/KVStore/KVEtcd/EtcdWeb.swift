@@ -36,7 +36,9 @@ struct EtcdWeb: Sendable {
             let members = ["etcdserver", "etcdcluster", "storage"].map { "\"\($0)\":\"\(version)\"" }
             done(json("{\(members.joined(separator: ","))}"))
         case "/metrics":
-            done(PlainAnswer(status: 200, contentType: MetricsRegistry.contentType, body: metrics.render()))
+            metrics.renderInBackground(then: {
+                done(PlainAnswer(status: 200, contentType: MetricsRegistry.contentType, body: $0))
+            })
         default:
             guard let probe = EtcdProbe(target) else {
                 return done(PlainAnswer(status: 404, body: "404 page not found\n"))

@@ -58,7 +58,9 @@ struct ComponentService: HTTPService {
         server.permit(request, response) {
             switch request.path {
             case "/metrics":
-                Self.send(response, 200, metrics.render { component.shows($0) }, MetricsRegistry.contentType)
+                metrics.renderInBackground(
+                    where: { component.shows($0) },
+                    then: { Self.send(response, 200, $0, MetricsRegistry.contentType) })
             case "/metrics/slis":
                 health.note("leaderElection", of: "healthz", isGood: hasLeader())
                 Self.send(response, 200, health.registry.render(), MetricsRegistry.contentType)

@@ -86,7 +86,9 @@ extension APIServer {
     }
 
     private func respondMetrics(_ exchange: Exchange) {
-        exchange.send(200, MetricsRegistry.contentType, ByteBuffer(string: metrics.registry.render()))
+        metrics.registry.renderInBackground(then: {
+            exchange.send(200, MetricsRegistry.contentType, ByteBuffer(string: $0))
+        })
     }
 
     /// The first supported clause of Accept decides: aggregated v2, v2beta1, or the legacy lists.

@@ -1,5 +1,6 @@
 // Counters, gauges and histograms with label values, rendered as Prometheus text 0.0.4. Passed down by initialisers. An
 // update takes one short lock of its own family. It must never grow without bound: each family has a limit of series.
+import NIOPosix
 import Synchronization
 
 /// All metrics of a process.
@@ -45,6 +46,14 @@ package final class MetricsRegistry: Sendable {
         let wanted = families.withLock { $0 }.filter { isWanted($0.name) }
         for family in wanted.sorted(by: { $0.name < $1.name }) { family.render(into: &text) }
         return text
+    }
+
+    /// As `render`, on a thread of the pool: a page of megabytes would hold up all connections of an event loop.
+    package func renderInBackground(
+        where isWanted: @escaping @Sendable (_ name: String) -> Bool = { _ in true },
+        then deliver: @escaping @Sendable (String) -> Void
+    ) {
+        NIOThreadPool.singleton.submit { _ in deliver(self.render(where: isWanted)) }
     }
 
     /// The content type of `render`.
@@ -137,7 +146,7 @@ package final class MetricFamily: Sendable {
             if case .histogram(let bounds) = kind {
                 renderHistogram(bounds, values, one, into: &text)
             } else {
-                text += "\(name)\(labelText(values)) \(number(one.value))\n"
+                text += "\(name)\(Self.braced(labelPairs(values))) \(number(one.value))\n"
             }
         }
     }
@@ -151,20 +160,24 @@ package final class MetricFamily: Sendable {
     }
 
     private func renderHistogram(_ bounds: [Double], _ values: [String], _ one: Series, into text: inout String) {
+        let pairs = labelPairs(values)
+        let start = "\(name)_bucket{\(pairs.map { $0 + "," }.joined())le=\""
         var total: UInt64 = 0
         for (bound, count) in zip(bounds, one.buckets) {
             total += count
-            text += "\(name)_bucket\(labelText(values, le: number(bound))) \(total)\n"
+            text += start
+            text += "\(number(bound))\"} \(total)\n"
         }
-        text += "\(name)_bucket\(labelText(values, le: "+Inf")) \(one.count)\n"
-        text += "\(name)_sum\(labelText(values)) \(number(one.sum))\n\(name)_count\(labelText(values)) \(one.count)\n"
+        text += "\(start)+Inf\"} \(one.count)\n"
+        let labels = Self.braced(pairs)
+        text += "\(name)_sum\(labels) \(number(one.sum))\n\(name)_count\(labels) \(one.count)\n"
     }
 
-    private func labelText(_ values: [String], le: String? = nil) -> String {
-        var parts = zip(labels, values).map { "\($0)=\"\(escaped($1, quotes: true))\"" }
-        if let le { parts.append("le=\"\(le)\"") }
-        return parts.isEmpty ? "" : "{\(parts.joined(separator: ","))}"
+    private func labelPairs(_ values: [String]) -> [String] {
+        zip(labels, values).map { "\($0)=\"\(escaped($1, quotes: true))\"" }
     }
+
+    private static func braced(_ pairs: [String]) -> String { pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}" }
 }
 
 private func number(_ value: Double) -> String {
