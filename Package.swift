@@ -44,8 +44,8 @@ let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
 
 /// Folders of targets that have a README of their own (SwiftPM wants it named).
 let described: Set<String> = [
-    "System", "Raft", "Net/NetGRPC", "Net/NetPKI", "Net/NetBalancer", "Net/NetHTTP", "Worker/CRI", "Worker/Pods",
-    "Worker/NodeHost", "Worker/PodStorage", "Worker/Kubelet", "Master/Controllers",
+    "System", "Raft", "Net/NetGRPC", "Net/NetPKI", "Net/NetBalancer", "Net/NetHTTP", "Net/NetHTTP2", "Worker/CRI",
+    "Worker/Pods", "Worker/NodeHost", "Worker/PodStorage", "Worker/Kubelet", "Master/Controllers",
     "Master/Objects", "Master/Kinds", "Master/Access", "Master/Admission", "Master/APIServer", "Master/Scheduler",
     "API/CEL"
 ]
@@ -118,8 +118,12 @@ let package = Package(
         // Net
         module(
             "NetHTTP", in: "Net/NetHTTP",
-            [nio, posix, tls, http1, http2, hpack, ssl, logging, "CDeflate", "NetPKI", "NetPlaces", "System"]),
-        module("NetGRPC", in: "Net/NetGRPC", [nio, posix, tls, http2, hpack, ssl, "NetPKI", "NetPlaces"]),
+            [
+                nio, posix, tls, http1, http2, hpack, ssl, logging, "CDeflate", "NetHTTP2", "NetPKI", "NetPlaces",
+                "System"
+            ]),
+        module("NetHTTP2", in: "Net/NetHTTP2", [nio, hpack]),
+        module("NetGRPC", in: "Net/NetGRPC", [nio, posix, tls, http2, hpack, ssl, "NetHTTP2", "NetPKI", "NetPlaces"]),
         module("NetDNS", in: "Net/NetDNS", []),
         module("Protobuf", in: "Net/Protobuf", []),
         module("Tracing", in: "Net/Tracing", ["NetHTTP", "NetPKI", "Protobuf", nio, logging]),

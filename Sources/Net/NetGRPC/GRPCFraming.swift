@@ -1,6 +1,7 @@
 // The five-byte message prefix of gRPC over HTTP/2, and percent-encoding of status messages. No I/O. It must never
 // accept a message above the limit or a compressed one (none is ever offered).
 import NIOCore
+import NetHTTP2
 import NIOHPACK
 
 /// Takes message frames out of a byte stream.

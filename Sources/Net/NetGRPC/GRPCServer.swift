@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
+import NetHTTP2
 import NetPKI
 import NetPlaces
 import Synchronization
@@ -161,13 +162,14 @@ package final class GRPCServer: Sendable {
     }
 
     private func install(on channel: any Channel, certificate: ClientCertificate?) throws {
-        try channel.pipeline.syncOperations.addHandler(GRPCServerConnection(configuration, service, certificate))
+        let handler = GRPCServerConnection.handler(configuration, service, certificate)
+        try channel.pipeline.syncOperations.addHandler(handler)
     }
 
     /// The handler of one connection, for a channel without a socket.
     package static func handler(
         _ configuration: GRPCServerConfiguration, _ service: any GRPCService
-    ) -> any ChannelHandler { GRPCServerConnection(configuration, service, nil) }
+    ) -> any ChannelHandler { GRPCServerConnection.handler(configuration, service, nil) }
 
     /// Refuses new connections, sends GOAWAY, gives calls `grace` to end, and then closes the remaining connections.
     package func stop(grace: TimeAmount) async {

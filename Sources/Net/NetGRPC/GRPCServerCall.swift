@@ -303,7 +303,7 @@ extension GRPCServerCall {
         if wantsInput { stream.value.readIfNeeded() }
     }
 
-    func accepted(_ bytes: Int) {
+    package func accepted(_ bytes: Int) {
         pending.wrappingSubtract(bytes, ordering: .relaxed)
         wakeWriters()
     }

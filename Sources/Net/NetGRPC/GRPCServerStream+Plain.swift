@@ -2,6 +2,7 @@
 // streamed.
 import NIOCore
 import NIOHPACK
+import NetHTTP2
 
 /// The state of a stream whose request is not gRPC.
 struct PlainExchange {
@@ -12,8 +13,6 @@ struct PlainExchange {
     var isHanded = false
     /// The body is not kept: the answer, once the client has sent it. Clients read no answer before that.
     var refusal: PlainAnswer?
-    /// The answer is complete; its end follows the waiting bytes.
-    var isAnswered = false
     var onWritable: [@Sendable () -> Void] = []
     var onClose: [@Sendable () -> Void] = []
 
@@ -26,18 +25,22 @@ extension GRPCServerStream {
 
     /// A request without a body is answered at its head, others when they are complete.
     func beginPlain(_ fields: HPACKHeaders) {
-        guard let connection else { return }
         guard connection.configuration.plainRequest != nil, let method = fields.first(name: ":method"),
             let target = fields.first(name: ":path")
-        else { return connection.refuse(self, status: "415") }
+        else {
+            return stream.sendHead(isLast: true) { fields in
+                fields.addLiteral(":status", "415")
+                fields.addLiteral("content-type", "text/plain")
+            }
+        }
         plain = PlainExchange(method: method, target: target, origin: fields.first(name: "origin"))
         if plain?.isRead == true { handPlain() }
     }
 
     func receivedPlain(_ bytes: ByteBuffer) {
-        guard let connection, plain?.isHanded == false, plain?.refusal == nil else { return }
+        guard plain?.isHanded == false, plain?.refusal == nil else { return }
         plain?.body.append(contentsOf: bytes.readableBytesView)
-        connection.noteWaiting(bytes.readableBytes)
+        connection.plainBodyBytes += bytes.readableBytes
         let count = plain?.body.count ?? 0
         guard count > connection.configuration.plainBytesMax || connection.isOvercommitted else { return }
         plain?.refusal =
@@ -45,18 +48,15 @@ extension GRPCServerStream {
             ? PlainAnswer(status: 429, body: "too many bytes of this connection wait\n")
             : PlainAnswer(status: 413, body: "the request is too large\n")
         plain?.body = []
-        connection.noteWaiting(-count)
+        connection.plainBodyBytes -= count
     }
 
     func handPlain() {
-        guard let connection, let eventLoop = connection.context?.eventLoop, let request = plain, !request.isHanded
-        else {
-            return
-        }
+        guard let request = plain, !request.isHanded else { return }
         plain?.isHanded = true
         plain?.body = []
-        connection.noteWaiting(-request.body.count)
-        let response = StreamResponse(eventLoop: eventLoop, stream: NIOLoopBound(self, eventLoop: eventLoop))
+        connection.plainBodyBytes -= request.body.count
+        let response = StreamResponse(eventLoop: eventLoop, carrier: NIOLoopBound(self, eventLoop: eventLoop))
         if let refusal = request.refusal { return response.send(refusal) }
         connection.configuration.plainRequest?(
             PlainRequest(
@@ -64,18 +64,36 @@ extension GRPCServerStream {
                 clientCertificate: connection.clientCertificate, response: response))
     }
 
-    /// The client has read most of the answer.
+    fileprivate func sendPlainHead(status: Int, contentType: String, length: Int?) {
+        guard !hasSentHead else { return }
+        hasSentHead = true
+        stream.sendHead { fields in
+            fields.addLiteral(":status", String(status))
+            fields.addLiteral("content-type", contentType)
+            if let length { fields.addLiteral("content-length", String(length)) }
+        }
+    }
+
+    fileprivate func endPlain() {
+        guard hasSentHead else { return }
+        stream.end()
+        cancelIfUnread()
+    }
+
+    /// Lets the service write on, once the client has read most of the answer.
     func wakePlain() {
-        guard pending.count <= Self.plainBytesMax / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty else {
+        guard stream.waitingBytes <= Self.plainBytesMax / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty else {
             return
         }
         plain?.onWritable = []
         // Deferred, because these callbacks write, and the connection is in the middle of a write.
-        connection?.context?.eventLoop.execute { for callback in callbacks { callback() } }
+        eventLoop.execute { for callback in callbacks { callback() } }
     }
 
     func closePlain() {
         guard let ended = plain else { return }
+        connection.plainBodyBytes -= ended.body.count
+        plain?.body = []
         plain?.onWritable = []
         plain?.onClose = []
         for callback in ended.onWritable + ended.onClose { callback() }
@@ -84,33 +102,34 @@ extension GRPCServerStream {
 
 private struct StreamResponse: PlainResponse {
     let eventLoop: any EventLoop
-    let stream: NIOLoopBound<GRPCServerStream>
+    let carrier: NIOLoopBound<GRPCServerStream>
+
+    private var stream: HTTP2Stream { carrier.value.stream }
 
     func send(_ answer: PlainAnswer) {
         eventLoop.execute {
-            let stream = stream.value
-            stream.connection?.beginPlain(
-                stream, status: answer.status, contentType: answer.contentType, length: answer.body.count)
-            if stream.plain?.method != "HEAD" { stream.connection?.writePlain(stream, answer.body) }
-            stream.connection?.finishPlain(stream)
+            carrier.value.sendPlainHead(
+                status: answer.status, contentType: answer.contentType, length: answer.body.count)
+            if carrier.value.plain?.method != "HEAD" { write(answer.body) }
+            end()
         }
     }
 
     func begin(status: Int, contentType: String) {
-        stream.value.connection?.beginPlain(stream.value, status: status, contentType: contentType, length: nil)
+        carrier.value.sendPlainHead(status: status, contentType: contentType, length: nil)
     }
 
-    func write(_ bytes: [UInt8]) { stream.value.connection?.writePlain(stream.value, bytes) }
-    func end() { stream.value.connection?.finishPlain(stream.value) }
-    var isWritable: Bool { stream.value.pending.count < GRPCServerStream.plainBytesMax }
+    func write(_ bytes: [UInt8]) { stream.enqueue(.array(bytes)) }
+    func end() { carrier.value.endPlain() }
+    var isWritable: Bool { stream.waitingBytes < GRPCServerStream.plainBytesMax }
 
     func onWritable(_ f: @escaping @Sendable () -> Void) {
-        guard !isWritable, stream.value.connection != nil else { return eventLoop.execute(f) }
-        stream.value.plain?.onWritable.append(f)
+        guard !isWritable else { return eventLoop.execute(f) }
+        carrier.value.plain?.onWritable.append(f)
     }
 
     func onClose(_ f: @escaping @Sendable () -> Void) {
-        guard stream.value.connection != nil else { return eventLoop.execute(f) }
-        stream.value.plain?.onClose.append(f)
+        guard stream.connection != nil else { return eventLoop.execute(f) }
+        carrier.value.plain?.onClose.append(f)
     }
 }

@@ -2,44 +2,39 @@
 // sends the service's responses. It is confined to its event loop, and never writes after the trailers.
 import NIOCore
 import NIOHPACK
+import NetHTTP2
 import NetPKI
 import Synchronization
 
-final class GRPCServerStream: GRPCCallCarrier {
-    let id: UInt32
-    private(set) var connection: GRPCServerConnection?
-    private var decoder: GRPCMessageDecoder
-    private(set) var call: GRPCServerCall?
-    private var deadline: Scheduled<Void>?
-    private var isFinished = false
-    private(set) var isInputEnded = false
-    /// The bytes received while the service reads nothing. The client's window stays smaller by this amount.
-    private var held = 0
+final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
+    /// A first message up to this size is never refused for lack of memory.
+    private static let smallBytesMax = 64 << 10
 
-    // Kept here for the connection.
-    var hasSentHead = false
-    var sendWindow: Int
-    var receiveWindow: Int
-    var unreported = 0
-    var pending = GRPCSendQueue()
-    var end: (GRPCStatus, GRPCMetadata)?
+    let stream: HTTP2Stream
+    let connection: GRPCServerConnection
+    private let outbox: GRPCOutbox
+    private var decoder: GRPCMessageDecoder
+    private var call: GRPCServerCall?
+    private var deadline: Scheduled<Void>?
     /// The timer that checks whether the client still reads the rest of a response.
-    var stall: Scheduled<Void>?
-    /// The request is not gRPC: the answer has no trailers.
+    private var stall: Scheduled<Void>?
+    private var isFinished = false
+    var hasSentHead = false
+    /// The state of a request that is not gRPC; otherwise nil.
     var plain: PlainExchange?
 
-    init(_ id: UInt32, _ connection: GRPCServerConnection) {
-        self.id = id
+    init(_ stream: HTTP2Stream, _ connection: GRPCServerConnection, _ outbox: GRPCOutbox) {
+        self.stream = stream
         self.connection = connection
-        sendWindow = connection.peer.window
-        receiveWindow = connection.configuration.windowBytes
+        self.outbox = outbox
         decoder = GRPCMessageDecoder(messageBytesMax: connection.configuration.messageBytesMax)
     }
 
+    var eventLoop: any EventLoop { outbox.eventLoop }
+
+    // MARK: The request
+
     func begin(_ fields: HPACKHeaders) {
-        guard let connection, let eventLoop = connection.context?.eventLoop, let outbox = connection.outbox else {
-            return
-        }
         guard fields.first(name: ":method") == "POST", let path = fields.first(name: ":path"),
             fields.first(name: "content-type")?.hasPrefix("application/grpc") == true
         else {
@@ -47,8 +42,7 @@ final class GRPCServerStream: GRPCCallCarrier {
             return beginPlain(fields)
         }
         guard !connection.isOvercommitted else {
-            isFinished = true
-            return connection.finish(self, GRPCStatus(.resourceExhausted, "too many answers are not taken"), [])
+            return finish(GRPCStatus(.resourceExhausted, "too many answers are not taken"), [])
         }
         let timeout = fields.first(name: "grpc-timeout").flatMap { decodeTimeout($0) }
         let made = GRPCServerCall(
@@ -56,6 +50,7 @@ final class GRPCServerStream: GRPCCallCarrier {
             clientCertificate: connection.clientCertificate, outbox: outbox,
             stream: NIOLoopBound(self, eventLoop: eventLoop))
         call = made
+        stream.sender = made
         if let timeout {
             deadline = eventLoop.scheduleTask(in: timeout) {
                 made.finish(GRPCStatus(.deadlineExceeded, "context deadline exceeded"))
@@ -76,8 +71,6 @@ final class GRPCServerStream: GRPCCallCarrier {
     }
 
     func inputEnded() {
-        guard !isInputEnded else { return }
-        isInputEnded = true
         if plain != nil { return handPlain() }
         guard !isFinished else { return }
         if decoder.isMidMessage {
@@ -87,48 +80,99 @@ final class GRPCServerStream: GRPCCallCarrier {
         }
     }
 
-    /// Records that bytes of the flow-control window were used. They are returned to the client while the service reads
-    /// messages.
-    func consumed(_ bytes: Int) {
-        if isFinished || call?.wantsInput ?? true { connection?.release(self, bytes) } else { held += bytes }
-    }
+    var wantsInput: Bool { isFinished || call?.wantsInput ?? true }
 
-    func readIfNeeded() {
-        guard held > 0 else { return }
-        let bytes = held
-        held = 0
-        connection?.release(self, bytes)
-    }
+    func readIfNeeded() { stream.resumeInput() }
+
+    // MARK: The response
 
     func perform(_ operations: [GRPCServerOutgoing]) {
-        guard let connection, let call else { return }
         for operation in operations where !isFinished {
             switch operation {
-            case .message(let message): connection.send(message, of: self, call)
-            case .finish(let status, let trailers):
-                isFinished = true
-                deadline?.cancel()
-                connection.finish(self, status, trailers)
+            case .message(let message): send(message)
+            case .finish(let status, let trailers): finish(status, trailers)
             }
         }
     }
 
-    func abort() { connection?.reset(id, .enhanceYourCalm) }
+    private static func addHead(_ fields: inout HTTP2FieldEncoder) {
+        fields.add(status: 200)
+        fields.add("content-type", "application/grpc")
+    }
 
-    /// The stream has ended, for any reason. The second call does nothing.
-    func close() {
-        deadline?.cancel()
-        stall?.cancel()
+    private func send(_ message: GRPCServerMessage) {
+        let count = message.count
+        if !hasSentHead {
+            // Responses of other calls already exceed the limit for waiting bytes, and this one would add to them.
+            if count > Self.smallBytesMax, connection.isOvercommitted { return stream.reset(.internalError) }
+            hasSentHead = true
+            stream.sendHead(Self.addHead)
+        }
+        let length = count + GRPCServerMessage.headBytes
+        if stream.sendAtOnce(length: length, payloadBytes: count, message.writeWhole) { return }
+        for part in message.parts { stream.enqueue(part) }
+    }
+
+    /// Sends the status, after the waiting messages.
+    private func finish(_ status: GRPCStatus, _ trailers: GRPCMetadata) {
         isFinished = true
-        let (ended, open) = (call, connection)
-        (call, connection) = (nil, nil)
-        let left = held
-        held = 0
-        open?.release(nil, left)
-        open?.noteWaiting(-pending.count - (plain?.body.count ?? 0))
-        pending = GRPCSendQueue()
+        deadline.take()?.cancel()
+        stream.end { [hasSentHead] fields in
+            if !hasSentHead { Self.addHead(&fields) }
+            if status.code == .ok {
+                fields.add("grpc-status", "0")
+            } else {
+                fields.addLiteral("grpc-status", String(status.code.rawValue))
+            }
+            if !status.message.isEmpty { fields.addLiteral("grpc-message", encodeMessage(status.shortMessage)) }
+            for (name, value) in trailers { fields.addLiteral(name.lowercased(), value) }
+        }
+        cancelIfUnread()
+    }
+
+    /// Resets the stream if its client reads nothing of the complete response for `answerStall`.
+    func cancelIfUnread() {
+        let before = stream.waitingBytes
+        guard before > 0 else { return }
+        stall = eventLoop.assumeIsolated().scheduleTask(in: connection.configuration.answerStall) { [self] in
+            if stream.waitingBytes < before { cancelIfUnread() } else { stream.reset(.cancel) }
+        }
+    }
+
+    func sentWaitingBytes() { if plain != nil { wakePlain() } }
+
+    func abort() { stream.reset(.enhanceYourCalm) }
+
+    func closed() {
+        deadline.take()?.cancel()
+        stall.take()?.cancel()
+        isFinished = true
         closePlain()
-        ended?.closed()
+        call.take()?.closed()
+    }
+}
+
+extension GRPCServerCall: HTTP2Sender {}
+
+extension GRPCServerMessage {
+    /// The size of the head of a message: a flag for compression, and the length.
+    static let headBytes = 5
+
+    private func writeHead(_ buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(UInt8(0), UInt32(truncatingIfNeeded: count))
+    }
+
+    fileprivate func writeWhole(_ buffer: inout ByteBuffer) {
+        writeHead(&buffer)
+        write(&buffer)
+    }
+
+    /// The head, the bytes that calls may share, and this call's own field.
+    package var parts: [HTTP2BodyPart] {
+        var (head, own) = (ByteBuffer(), ByteBuffer())
+        writeHead(&head)
+        writeOwn(&own)
+        return [.framing(head), .array(bytes), .buffer(own)]
     }
 }
 

@@ -79,6 +79,7 @@ package final class MetricFamily: Sendable {
     private let labels: [String]
     private let kind: Kind
     private let series = Mutex<[[String]: Series]>([:])
+    private let tallies = Mutex<[[String]: MetricTally]>([:])
 
     init(name: String, help: String, labels: [String], kind: Kind) {
         self.name = name
@@ -89,6 +90,24 @@ package final class MetricFamily: Sendable {
 
     /// Adds to a counter or gauge. `values` are the label values in the order of the labels.
     package func add(_ amount: Double = 1, _ values: [String] = []) { update(values) { $0.value += amount } }
+
+    /// One series of a counter, for a caller that counts very often: the label values are looked up only once.
+    package func tally(_ values: [String]) -> MetricTally {
+        tallies.withLock { tallies in
+            if let known = tallies[values] { return known }
+            let made = MetricTally()
+            if tallies.count < Self.seriesMax { tallies[values] = made }
+            return made
+        }
+    }
+
+    /// Moves the counts of the tallies into their series.
+    private func addTallies() {
+        for (values, tally) in tallies.withLock({ $0 }) {
+            let count = tally.count.exchange(0, ordering: .relaxed)
+            if count > 0 { add(Double(count), values) }
+        }
+    }
 
     /// Sets a gauge, or a counter that is kept elsewhere.
     package func set(_ value: Double, _ values: [String] = []) { update(values) { $0.value = value } }
@@ -119,6 +138,7 @@ package final class MetricFamily: Sendable {
 
     /// The value of a counter or gauge, the count of a histogram; 0 when there is none.
     package func value(_ values: [String] = []) -> Double {
+        addTallies()
         let one = series.withLock { $0[values] }
         if case .histogram = kind { return Double(one?.count ?? 0) }
         return one?.value ?? 0
@@ -138,6 +158,7 @@ package final class MetricFamily: Sendable {
     }
 
     func render(into text: inout String) {
+        addTallies()
         let all = series.withLock { $0 }
         guard !all.isEmpty else { return }
         text += "# HELP \(name) \(escaped(help, quotes: false))\n# TYPE \(name) \(typeName)\n"
@@ -178,6 +199,13 @@ package final class MetricFamily: Sendable {
     }
 
     private static func braced(_ pairs: [String]) -> String { pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}" }
+}
+
+/// Counts for one series of a counter, without a lock.
+package final class MetricTally: Sendable {
+    fileprivate let count = Atomic<Int>(0)
+
+    package func increment() { count.wrappingAdd(1, ordering: .relaxed) }
 }
 
 private func number(_ value: Double) -> String {

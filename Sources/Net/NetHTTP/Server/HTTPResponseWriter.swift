@@ -43,10 +43,11 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.head(status: status, headers: headers), bytes: 0)
     }
 
-    /// Appends to a streamed response. Writes are flushed once per event-loop tick.
-    package func write(_ bytes: ByteBuffer) {
+    /// Appends to a streamed response. Writes are flushed once per event-loop tick. A caller that writes to many
+    /// responses at once passes a `batch`.
+    package func write(_ bytes: ByteBuffer, batch: ResponseBatch? = nil) {
         guard bytes.readableBytes > 0 else { return }
-        enqueue(.data(bytes), bytes: bytes.readableBytes)
+        enqueue(.data(bytes), bytes: bytes.readableBytes, batch: batch)
     }
 
     /// The streamed answer is complete.
@@ -128,7 +129,7 @@ package final class HTTPResponseWriter: Sendable {
 
     private enum Route { case dropped, queued, scheduled, direct }
 
-    private func enqueue(_ operation: ResponseOperation, bytes: Int) {
+    private func enqueue(_ operation: ResponseOperation, bytes: Int, batch: ResponseBatch? = nil) {
         let route = state.withLock { state -> Route in
             if state.isFinished { return .dropped }
             if let status = operation.status, state.status == nil { state.status = status }
@@ -141,14 +142,15 @@ package final class HTTPResponseWriter: Sendable {
         }
         switch route {
         case .dropped, .queued: break
-        case .scheduled: eventLoop.execute { self.drain() }
+        case .scheduled: if let batch { batch.add(self) } else { eventLoop.execute { self.drain() } }
         case .direct:
             sink.value.perform(operation, of: self)
             if case .data = operation { sink.value.flushSoon() } else { sink.value.flushNow() }
         }
     }
 
-    private func drain() {
+    /// Runs the queued operations, on the event loop.
+    func drain() {
         let batch = state.withLock { state -> [ResponseOperation] in
             state.isScheduled = false
             let batch = state.queue
@@ -160,7 +162,7 @@ package final class HTTPResponseWriter: Sendable {
     }
 
     /// The sink reports bytes that the socket took (or that were dropped).
-    func accepted(_ bytes: Int) {
+    package func accepted(_ bytes: Int) {
         pending.wrappingSubtract(bytes, ordering: .relaxed)
         wakeWriters()
     }
@@ -171,9 +173,8 @@ package final class HTTPResponseWriter: Sendable {
     private func wakeWriters() {
         guard pendingBytes <= highWatermark / 2 else { return }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            let callbacks = state.writableCallbacks + takeSent(&state)
-            state.writableCallbacks = []
-            return callbacks
+            let sent = takeSent(&state)
+            return state.writableCallbacks.isEmpty ? sent : exchange(&state.writableCallbacks, with: []) + sent
         }
         for callback in callbacks { callback() }
     }

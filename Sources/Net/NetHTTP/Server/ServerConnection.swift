@@ -98,6 +98,8 @@ final class PhaseTimer {
         if !isScheduled { schedule(deadline) } else if let armed, deadline < armed { schedule(deadline) }
     }
 
+    var isRunning: Bool { deadline != nil }
+
     func pause() { deadline = nil }
 
     func stop() {

@@ -3,9 +3,9 @@
 import Logging
 import NIOCore
 import NIOHTTP1
-import NIOHTTP2
 import NIOSSL
 import NIOTLS
+import NetHTTP2
 import NetPKI
 
 enum ServerPipeline {
@@ -30,40 +30,6 @@ enum ServerPipeline {
         let handler = HTTP1ServerHandler(connection: connection)
         try pipeline.addHandler(HTTP1Guard(handler: handler))
         try pipeline.addHandler(ByteToMessageHandler(decoder))
-        try pipeline.addHandler(handler)
-    }
-
-    static func addHTTP2(_ channel: any Channel, _ connection: ServerConnection) throws {
-        let configuration = connection.shared.configuration
-        var http2 = NIOHTTP2Handler.ConnectionConfiguration()
-        http2.initialSettings = [
-            HTTP2Setting(parameter: .maxConcurrentStreams, value: configuration.streamsMax),
-            HTTP2Setting(parameter: .maxHeaderListSize, value: configuration.headerBytesMax),
-            HTTP2Setting(parameter: .initialWindowSize, value: 256 << 10)
-        ]
-        http2.targetWindowSize = 1 << 20
-        http2.controlFrameRateLimit.maximumCount = configuration.controlFramesMax
-        http2.maximumSequentialEmptyDataFrames = 16
-        var stream = NIOHTTP2Handler.StreamConfiguration()
-        stream.targetWindowSize = 256 << 10
-        stream.outboundBufferSizeHighWatermark = 64 << 10
-        stream.outboundBufferSizeLowWatermark = 16 << 10
-        stream.streamResetFrameRateLimit.maximumCount = 20_000
-        let handler = HTTP2ServerConnectionHandler(connection)
-        connection.onExpiry = { [weak handler] in handler?.sendAway() }
-        let shared = NIOLoopBound((handler, connection), eventLoop: channel.eventLoop)
-        let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandler(WriteGatherer())
-        _ = try pipeline.configureHTTP2Pipeline(
-            mode: .server, connectionConfiguration: http2, streamConfiguration: stream
-        ) { stream in
-            stream.eventLoop.makeCompletedFuture {
-                let (handler, connection) = shared.value
-                let server = HTTP2ServerStreamHandler(connection: connection)
-                try stream.pipeline.syncOperations.addHandler(server)
-                handler.streamOpened(stream, server)
-            }
-        }
         try pipeline.addHandler(handler)
     }
 }
@@ -103,7 +69,8 @@ final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
         connection.clientCertificateFailure = verdict.failure
         do {
             if negotiated == "h2" {
-                try ServerPipeline.addHTTP2(context.channel, connection)
+                try context.pipeline.syncOperations.addHandler(
+                    HTTP2ServerConnection.handler(connection, on: context.eventLoop))
             } else {
                 try ServerPipeline.addHTTP1(context.pipeline.syncOperations, connection)
             }

@@ -37,7 +37,7 @@ package struct HTTP2Input {
 
 extension ByteBuffer {
     /// Adds received bytes after the unread ones. Appending alone would keep all bytes that were ever read.
-    mutating func takeIn(_ new: ByteBuffer) {
+    package mutating func takeIn(_ new: ByteBuffer) {
         guard readableBytes > 0 else { return self = new }
         discardReadBytes()
         writeImmutableBuffer(new)

@@ -1,0 +1,234 @@
+// Splits the received bytes into frames, validates them, and hands requests to the service. Received bytes must never
+// cause a trap, or be buffered beyond the windows and limits. A thrown error ends the connection.
+import NIOCore
+
+/// The state of the receiving side of a connection.
+struct HTTP2InputState {
+    /// A header block whose CONTINUATION frames are still arriving.
+    struct HeaderBlock {
+        var stream: UInt32
+        var isLast: Bool
+        var bytes: ByteBuffer
+        var continuations = 0
+    }
+
+    var bytes = HTTP2Input()
+    var decoder: HTTP2FieldDecoder
+    var block: HeaderBlock?
+    /// The highest stream that the client has opened.
+    var lastStream: UInt32 = 0
+    var hasPreface = false
+    var hasSettings = false
+    var window: HTTP2ReceiveWindow
+    /// The number of consecutive DATA frames without content.
+    var emptyFrames = 0
+    var resets = HTTP2Limit(HTTP2.resetsMax, now: .now())
+    var controlFrames: HTTP2Limit
+
+    init(_ settings: HTTP2ServerSettings) {
+        decoder = HTTP2FieldDecoder(headerBytesMax: settings.headerBytesMax)
+        window = HTTP2ReceiveWindow(open: settings.connectionWindowBytes)
+        controlFrames = HTTP2Limit(settings.controlFramesMax, now: .now())
+    }
+}
+
+extension HTTP2Connection {
+    /// Handles the next frame. Returns false if more bytes are needed.
+    func receiveFrame() throws -> Bool {
+        guard input.hasPreface else { return try receivePreface() }
+        guard let head = input.bytes.head else { return false }
+        guard head.length <= HTTP2.frameBytesMax else { throw HTTP2ConnectionError(.frameSize, "\(head.length) bytes") }
+        guard let body = input.bytes.body(head.length) else { return false }
+        let type = HTTP2FrameType(rawValue: head.type)
+        if input.block != nil, type != .continuation {
+            throw HTTP2ConnectionError(.protocolError, "CONTINUATION expected")
+        }
+        if !input.hasSettings, type != .settings { throw HTTP2ConnectionError(.protocolError, "SETTINGS expected") }
+        switch type {
+        case .data: try receiveData(head, body)
+        case .headers: try receiveHeaders(head, body)
+        case .continuation: try receiveContinuation(head, body)
+        case .reset: try receiveReset(head)
+        case .settings: try receiveSettings(head, body)
+        case .ping: try receivePing(head, body)
+        case .windowUpdate: try receiveWindowUpdate(head, body)
+        case .push: throw HTTP2ConnectionError(.protocolError, "a client pushes nothing")
+        case .priority, .goAway, nil: try countControlFrame()
+        }
+        return true
+    }
+
+    private func receivePreface() throws -> Bool {
+        guard let isWhole = input.bytes.take(HTTP2.preface) else {
+            throw HTTP2ConnectionError(.protocolError, "no preface")
+        }
+        input.hasPreface = isWhole
+        return isWhole
+    }
+
+    private func countControlFrame() throws {
+        if input.controlFrames.isExceeded(now: .now()) {
+            throw HTTP2ConnectionError(.enhanceYourCalm, "control frames")
+        }
+    }
+
+    /// Limits how often a client may abandon streams, since each one has started work on the server.
+    private func countReset() throws {
+        if input.resets.isExceeded(now: .now()) { throw HTTP2ConnectionError(.enhanceYourCalm, "resets") }
+    }
+
+    /// Resets a stream on which the client broke the protocol. This counts as a reset by the client.
+    private func reject(_ stream: HTTP2Stream, _ code: HTTP2Code) throws {
+        try countReset()
+        stream.reset(code)
+    }
+
+    private func unpadded(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws -> ByteBuffer {
+        guard head.has(HTTP2Flag.padded) else { return body }
+        var body = body
+        guard let padding: UInt8 = body.readInteger(), Int(padding) <= body.readableBytes else {
+            throw HTTP2ConnectionError(.protocolError, "padding")
+        }
+        return body.readSlice(length: body.readableBytes - Int(padding)) ?? ByteBuffer()
+    }
+
+    // MARK: Frames of the connection
+
+    private func receiveSettings(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard head.stream == 0 else { throw HTTP2ConnectionError(.protocolError, "SETTINGS of a stream") }
+        try countControlFrame()
+        if head.has(HTTP2Flag.ack) {
+            guard head.length == 0, input.hasSettings else { throw HTTP2ConnectionError(.frameSize, "SETTINGS") }
+            return
+        }
+        guard head.length % 6 == 0 else { throw HTTP2ConnectionError(.frameSize, "SETTINGS") }
+        var body = body
+        let before = peer.window
+        while let name: UInt16 = body.readInteger(), let value: UInt32 = body.readInteger() {
+            try peer.set(name, value)
+        }
+        beginFrame(.settings, flags: HTTP2Flag.ack, length: 0)
+        if !exchange(&input.hasSettings, with: true) { service.handle(.greeted) }
+        guard peer.window != before else { return }
+        for stream in streams.values {
+            stream.sendWindow += peer.window - before
+            guard stream.sendWindow <= HTTP2.windowMax else { throw HTTP2ConnectionError(.flowControl, "SETTINGS") }
+            lineUp(stream)
+        }
+    }
+
+    private func receivePing(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard head.stream == 0 else { throw HTTP2ConnectionError(.protocolError, "PING of a stream") }
+        guard head.length == 8 else { throw HTTP2ConnectionError(.frameSize, "PING") }
+        try countControlFrame()
+        guard !head.has(HTTP2Flag.ack) else { return service.handle(.pingAnswered) }
+        beginFrame(.ping, flags: HTTP2Flag.ack, length: 8)
+        output.writeImmutableBuffer(body)
+    }
+
+    private func receiveWindowUpdate(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard head.length == 4, let word = body.getInteger(at: body.readerIndex, as: UInt32.self) else {
+            throw HTTP2ConnectionError(.frameSize, "WINDOW_UPDATE")
+        }
+        let bytes = Int(word & 0x7fff_ffff)
+        let faultCode: HTTP2Code = bytes == 0 ? .protocolError : .flowControl
+        if head.stream == 0 {
+            guard bytes > 0, sendWindow + bytes <= HTTP2.windowMax else {
+                throw HTTP2ConnectionError(faultCode, "WINDOW_UPDATE")
+            }
+            sendWindow += bytes
+            return
+        }
+        guard head.stream <= input.lastStream else { throw HTTP2ConnectionError(.protocolError, "an idle stream") }
+        // A client may refill the window of each response that has just ended, so this is not a control frame.
+        guard let stream = streams[head.stream] else { return }
+        guard bytes > 0, stream.sendWindow + bytes <= HTTP2.windowMax else { return try reject(stream, faultCode) }
+        stream.sendWindow += bytes
+        lineUp(stream)
+    }
+
+    // MARK: Frames of streams
+
+    private func receiveHeaders(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard head.stream % 2 == 1 else { throw HTTP2ConnectionError(.protocolError, "stream \(head.stream)") }
+        var bytes = try unpadded(head, body)
+        if head.has(HTTP2Flag.priority), bytes.readSlice(length: 5) == nil {
+            throw HTTP2ConnectionError(.frameSize, "HEADERS")
+        }
+        let block = HTTP2InputState.HeaderBlock(
+            stream: head.stream, isLast: head.has(HTTP2Flag.endStream), bytes: bytes)
+        if head.has(HTTP2Flag.endHeaders) { try receive(block) } else { input.block = block }
+    }
+
+    private func receiveContinuation(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard var block = input.block.take(), block.stream == head.stream else {
+            throw HTTP2ConnectionError(.protocolError, "CONTINUATION")
+        }
+        block.continuations += 1
+        block.bytes.writeImmutableBuffer(body)
+        guard block.bytes.readableBytes <= settings.headerBytesMax, block.continuations <= HTTP2.continuationsMax else {
+            throw HTTP2ConnectionError(.enhanceYourCalm, "header block")
+        }
+        if head.has(HTTP2Flag.endHeaders) { try receive(block) } else { input.block = block }
+    }
+
+    /// Opens a stream with a complete header block, or ends a request with its trailers.
+    private func receive(_ block: HTTP2InputState.HeaderBlock) throws {
+        // Every block is decoded, also one that is refused, because it may change the header table.
+        let fields = try input.decoder.decode(block.bytes)
+        if let stream = streams[block.stream] {
+            guard !stream.isInputEnded else { return try reject(stream, .streamClosed) }
+            guard block.isLast else { return try reject(stream, .protocolError) }
+            stream.isInputEnded = true
+            return endInput(of: stream)
+        }
+        // Frames of a stream that the server has closed may still arrive.
+        guard block.stream > input.lastStream else { return try countControlFrame() }
+        input.lastStream = block.stream
+        guard !refusesStreams, streams.count < settings.streamsMax else {
+            try countControlFrame()
+            return writeReset(block.stream, .refusedStream)
+        }
+        let stream = HTTP2Stream(block.stream, self)
+        stream.isInputEnded = block.isLast
+        add(stream)
+        service.open(stream, fields)
+        if block.isLast { endInput(of: stream) }
+    }
+
+    private func endInput(of stream: HTTP2Stream) {
+        stream.handler?.inputEnded()
+        stream.closeIfComplete()
+    }
+
+    private func receiveData(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        guard head.stream != 0, head.stream <= input.lastStream else {
+            throw HTTP2ConnectionError(.protocolError, "DATA of an idle stream")
+        }
+        guard input.window.take(head.length) else { throw HTTP2ConnectionError(.flowControl, "connection window") }
+        let isLast = head.has(HTTP2Flag.endStream)
+        let bytes = try unpadded(head, body)
+        input.emptyFrames = bytes.readableBytes == 0 && !isLast ? input.emptyFrames + 1 : 0
+        guard input.emptyFrames <= HTTP2.emptyFramesMax else {
+            throw HTTP2ConnectionError(.enhanceYourCalm, "empty DATA")
+        }
+        guard let stream = streams[head.stream] else { return refillWindows(by: head.length, of: nil) }
+        // From here on, closing the stream returns these bytes to the connection's window.
+        stream.heldBytes += head.length
+        guard !stream.isInputEnded else { return try reject(stream, .streamClosed) }
+        guard stream.receiveWindow.take(head.length) else { return try reject(stream, .flowControl) }
+        stream.isInputEnded = isLast
+        if bytes.readableBytes > 0 { stream.handler?.received(bytes) }
+        if isLast { endInput(of: stream) }
+        if stream.handler?.wantsInput == true { stream.resumeInput() }
+    }
+
+    private func receiveReset(_ head: HTTP2FrameHead) throws {
+        guard head.length == 4 else { throw HTTP2ConnectionError(.frameSize, "RST_STREAM") }
+        guard head.stream != 0, head.stream <= input.lastStream else {
+            throw HTTP2ConnectionError(.protocolError, "RST_STREAM of an idle stream")
+        }
+        try countReset()
+        streams[head.stream]?.close()
+    }
+}

@@ -1,0 +1,203 @@
+// The server side of one HTTP/2 connection, as a channel handler. It owns the streams and the output buffer: all frames
+// of one event-loop iteration go out in one write. `+Input` handles received frames, and `+Output` writes frames.
+// Confined to its event loop.
+import NIOCore
+
+package final class HTTP2Connection: ChannelDuplexHandler {
+    package typealias InboundIn = ByteBuffer
+    package typealias OutboundIn = ByteBuffer
+    package typealias OutboundOut = ByteBuffer
+
+    let settings: HTTP2ServerSettings
+    let service: any HTTP2Service
+    package private(set) var streams: [UInt32: HTTP2Stream] = [:]
+    /// While this is set, new streams are refused with REFUSED_STREAM.
+    package var refusesStreams = false
+    /// The sum of `waitingBytes` of all streams.
+    package internal(set) var waitingBytes = 0
+    /// Whether streams were open since the last `idle` event.
+    package private(set) var isBusy = false
+
+    var input: HTTP2InputState
+    var peer = HTTP2PeerSettings()
+    var sendWindow = 65_535
+    var encoder = HTTP2FieldEncoder()
+    var output = ByteBuffer()
+    /// The senders whose bytes are in `output`.
+    var written: [(sender: any HTTP2Sender, bytes: Int)] = []
+    /// The streams that have waiting bytes and an open window. They take turns, one frame each.
+    var line = CircularBuffer<HTTP2Stream>(initialCapacity: 2)
+    private(set) var isWritable = true
+    /// The size of the last write, as an estimate for the next one.
+    private(set) var lastWriteBytes = 0
+
+    private var context: ChannelHandlerContext?
+    /// The number of writes that the socket has not taken yet.
+    private var unsentWrites = 0
+    /// Whether a write waited at the last check for stalled streams, and the socket has taken none since.
+    private var isStalling = false
+    private var isFlushComing = false
+    private var isOutputClosed = false
+    private var isInputClosed = false
+    /// Whether the socket is not being read, because the client does not read its responses.
+    private var hasHeldRead = false
+
+    package init(_ settings: HTTP2ServerSettings, service: any HTTP2Service) {
+        self.settings = settings
+        self.service = service
+        input = HTTP2InputState(settings)
+    }
+
+    package func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        isWritable = context.channel.isWritable
+        writeSettings()
+        service.handle(.began(self, context))
+    }
+
+    package func handlerRemoved(context: ChannelHandlerContext) {
+        closeStreams()
+        self.context = nil
+        service.handle(.ended)
+    }
+
+    package func channelActive(context: ChannelHandlerContext) {
+        flush()
+        context.fireChannelActive()
+    }
+
+    package func channelInactive(context: ChannelHandlerContext) {
+        closeStreams()
+        context.fireChannelInactive()
+    }
+
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+
+    package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        service.handle(.user(event))
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    // MARK: Streams
+
+    func add(_ stream: HTTP2Stream) {
+        streams[stream.id] = stream
+        isBusy = true
+    }
+
+    func remove(_ stream: HTTP2Stream) {
+        streams[stream.id] = nil
+        // Closed streams leave the line at their turn, but a client without a window never gives them one.
+        if line.count > 2 * streams.count + 16 { line.removeAll { $0.connection == nil } }
+        if streams.isEmpty { scheduleFlush() }
+    }
+
+    private func closeStreams() {
+        (isInputClosed, isOutputClosed) = (true, true)
+        for stream in streams.values.sorted(by: { $0.id < $1.id }) { stream.close() }
+        line.removeAll()
+        dropOutput()
+    }
+
+    /// Resets each stream that has sent none of its waiting bytes since the previous call. Closes the connection if the
+    /// socket has taken nothing in that time.
+    package func endStalled() {
+        if isStalling { return close() }
+        isStalling = unsentWrites > 0
+        for stream in Array(streams.values) where stream.waitingBytes > 0 {
+            if stream.isStalling { stream.reset(.cancel) } else { stream.isStalling = true }
+        }
+    }
+
+    // MARK: Reading
+
+    package func read(context: ChannelHandlerContext) {
+        if isWritable { context.read() } else { hasHeldRead = true }
+    }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isInputClosed else { return }
+        let bytes = unwrapInboundIn(data)
+        settings.onTraffic?(bytes.readableBytes, 0)
+        input.bytes.append(bytes)
+        // `channelReadComplete` follows, and flushes.
+        isFlushComing = true
+        do { while !isInputClosed, try receiveFrame() {} } catch {
+            let fault = error as? HTTP2ConnectionError ?? HTTP2ConnectionError(.internalError, "\(error)")
+            service.handle(.failed(fault))
+            sendGoAway(lastStream: input.lastStream, fault.code)
+            close()
+        }
+        input.bytes.letGo()
+    }
+
+    package func channelReadComplete(context: ChannelHandlerContext) {
+        flush()
+        context.fireChannelReadComplete()
+    }
+
+    // MARK: Writing
+
+    package func channelWritabilityChanged(context: ChannelHandlerContext) {
+        isWritable = context.channel.isWritable
+        if isWritable, !line.isEmpty { scheduleFlush() }
+        if isWritable, exchange(&hasHeldRead, with: false) { context.read() }
+        context.fireChannelWritabilityChanged()
+    }
+
+    /// Writes the output after the tasks that the event loop has queued, which may add to it.
+    func scheduleFlush() {
+        guard !isFlushComing, let context else { return }
+        isFlushComing = true
+        context.eventLoop.assumeIsolated().execute { self.flush() }
+    }
+
+    private func flush() {
+        isFlushComing = true
+        writeWaitingBytes()
+        isFlushComing = false
+        guard let context, !isOutputClosed else { return dropOutput() }
+        guard output.readableBytes > 0, context.channel.isActive else { return reportIdle() }
+        let bytes = exchange(&output, with: ByteBuffer())
+        let senders = exchange(&written, with: [])
+        lastWriteBytes = bytes.readableBytes
+        settings.onTraffic?(0, bytes.readableBytes)
+        unsentWrites += 1
+        let done = context.eventLoop.makePromise(of: Void.self)
+        done.futureResult.assumeIsolated().whenComplete { [self] _ in
+            unsentWrites -= 1
+            isStalling = false
+            for (sender, bytes) in senders { sender.accepted(bytes) }
+            reportIdle()
+        }
+        context.writeAndFlush(wrapOutboundOut(bytes), promise: done)
+        if isWritable, sendWindow > 0, !line.isEmpty { scheduleFlush() }
+    }
+
+    private func dropOutput() {
+        output = ByteBuffer()
+        for (sender, bytes) in exchange(&written, with: []) { sender.accepted(bytes) }
+    }
+
+    private func reportIdle() {
+        guard isBusy, streams.isEmpty, unsentWrites == 0, output.readableBytes == 0 else { return }
+        isBusy = false
+        service.handle(.idle)
+    }
+
+    // MARK: Closing
+
+    /// Writes the frames that are ready, and closes the channel or its sending direction.
+    package func close(mode: CloseMode = .all) {
+        if let context { close(context: context, mode: mode, promise: nil) }
+    }
+
+    package func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        if mode != .input {
+            flush()
+            isOutputClosed = true
+        }
+        if mode != .output { isInputClosed = true }
+        context.close(mode: mode, promise: promise)
+    }
+}
