@@ -6,7 +6,7 @@ package struct Base64Alphabet: Sendable {
     package static let url = Base64Alphabet("-_", isPadded: false)
 
     private let digits: [UInt8]
-    /// The six bits of every byte that is a digit; 255 for all others.
+    /// The 6-bit value of each digit, indexed by the digit's byte. Bytes that are not digits have the value 255.
     package let values: [UInt8]
     private let isPadded: Bool
 

@@ -11,7 +11,8 @@ package enum Clock {
     /// The time since the machine booted. Unlike `steady`, it includes time in which the machine was suspended.
     package static func sinceBoot() -> Int64 { read(CLOCK_BOOTTIME) }
 
-    /// Whole seconds since 1970, some milliseconds late: the cheapest reading, for the date of each answer.
+    /// Returns whole seconds since 1970 from the coarse clock, which is cheap to read but lags by a few milliseconds.
+    /// It is used for the `Date` header of HTTP responses.
     package static func coarseSeconds() -> Int {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME_COARSE, &time)

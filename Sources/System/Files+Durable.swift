@@ -2,8 +2,8 @@
 import Glibc
 
 extension Files {
-    /// Writes beside the file, then renames over it: a reader sees the old or the new content, never a part. `mode` is
-    /// set whatever the umask. `isDurable`: content and name are on the disk when it returns.
+    /// Writes a temporary file and renames it to `path`, so that a reader sees either the old or the new content. The
+    /// file gets exactly `mode`, regardless of the umask. With `isDurable`, the file and its directory are synced.
     package static func write(
         _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = false
     ) throws(FileError) {
@@ -24,7 +24,7 @@ extension Files {
         try write(Array(text.utf8), to: path, mode: mode, isDurable: isDurable)
     }
 
-    /// Gives a complete file its final name. Content and name are on the disk when it returns.
+    /// Syncs a finished temporary file, renames it to `path`, and syncs the directory.
     package static func keep(_ temporary: String, as path: String) throws(FileError) {
         let file = open(temporary, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", temporary) }
@@ -42,6 +42,7 @@ extension Files {
         guard fsync(directory) == 0 || errno == EINVAL else { throw FileError("sync", path) }
     }
 
+    /// Opens `path` with the additional `flags`, sets its mode and writes `bytes`.
     static func fill(
         _ path: String, _ bytes: [UInt8], mode: mode_t, _ flags: Int32, isDurable: Bool
     ) throws(FileError) {

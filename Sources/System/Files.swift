@@ -19,11 +19,11 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 package enum Files {
-    /// A larger file is not read whole.
+    /// The size limit for reading a whole file. Reading a larger file fails with `EFBIG`.
     package static let fileBytesMax = 256 << 20
 
-    /// Makes a directory and the missing ones above it, all with this mode; one that is there already is fine.
-    /// `isDurable`: new names outlive a power cut.
+    /// Creates a directory and its missing parents with `mode`, like `mkdir -p`. With `isDurable`, the new directories
+    /// survive a power failure.
     package static func makeDirectory(
         _ path: String, mode: mode_t = 0o755, isDurable: Bool = false
     ) throws(FileError) {
@@ -38,8 +38,8 @@ package enum Files {
         if isMade && isDurable { try syncDirectory(parent(of: path)) }
     }
 
-    /// Makes one directory with exactly this mode, whatever the umask; one that is there already stays as it is.
-    /// Returns whether it was made.
+    /// Creates one directory with exactly this mode, regardless of the umask. Returns false and changes nothing if the
+    /// path already exists.
     @discardableResult
     package static func makeDirectory(_ path: String, exactMode: mode_t) throws(FileError) -> Bool {
         guard mkdir(path, exactMode & 0o777) == 0 else {
@@ -70,13 +70,13 @@ package enum Files {
     package static func isDirectory(_ path: String) -> Bool { status(path)?.isDirectory ?? false }
     package static func isRealDirectory(_ path: String) -> Bool { linkStatus(path)?.isDirectory ?? false }
 
-    /// Makes the file or overwrites its content. A container that has the file mounted sees the new content, which it
-    /// would not after `write`.
+    /// Creates or overwrites the file without replacing its inode. Unlike with `write`, a container that has the file
+    /// bind-mounted sees the new content.
     package static func writeInPlace(_ bytes: [UInt8], to path: String, mode: mode_t = 0o644) throws(FileError) {
         try fill(path, bytes, mode: mode, O_TRUNC, isDurable: false)
     }
 
-    /// Writes a value into a file of the kernel, in one call.
+    /// Writes a value to a kernel file, such as a sysctl or a cgroup setting, with a single `write` call.
     package static func set(_ path: String, _ value: String) throws(FileError) {
         let file = open(path, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path) }
@@ -97,21 +97,21 @@ package enum Files {
         }
     }
 
-    /// The whole file; one above `fileBytesMax` is an error.
+    /// Reads the whole file. Throws if it is larger than `fileBytesMax`.
     package static func read(_ path: String) throws(FileError) -> [UInt8] {
         let bytes = try read(path, limit: fileBytesMax + 1)
         guard bytes.count <= fileBytesMax else { throw FileError("read", path, EFBIG) }
         return bytes
     }
 
-    /// The file's first bytes, at most `limit`.
+    /// Reads up to `limit` bytes from the start of the file.
     package static func read(_ path: String, limit: Int) throws(FileError) -> [UInt8] {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path) }
         return try read(OpenFile(file, path), limit: limit)
     }
 
-    /// The next bytes of an open file, at most `limit`.
+    /// Reads up to `limit` bytes from the current position of an open file.
     package static func read(_ file: OpenFile, limit: Int) throws(FileError) -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16384)
@@ -133,7 +133,7 @@ package enum Files {
         String(decoding: try read(path, limit: limit), as: UTF8.self)
     }
 
-    /// Names in a directory, ordered, without `.` and `..`.
+    /// Returns the sorted names in a directory, without `.` and `..`.
     package static func list(_ path: String) throws(FileError) -> [String] {
         guard let directory = opendir(path) else { throw FileError("opendir", path) }
         defer { closedir(directory) }
@@ -152,8 +152,8 @@ package enum Files {
         do throws(FileError) { return try list(path) } catch { return [] }
     }
 
-    /// Removes a file or a tree without following links or entering another file system. A missing path is not an
-    /// error. Only the directories above it must be safe from other users.
+    /// Removes a file or a directory tree without following links or entering another file system. A missing path is
+    /// not an error. The tree may be writable by untrusted users, but its parent directories must not be.
     package static func removeTree(_ path: String) throws(FileError) {
         let folder = parent(of: path)
         do throws(FileError) {
@@ -176,7 +176,7 @@ package enum Files {
         guard Glibc.rename(from, to) == 0 else { throw FileError("rename", from) }
     }
 
-    /// A symbolic link at `path`, in place of whatever link stood there.
+    /// Creates a symbolic link at `path`, atomically replacing any existing link.
     package static func link(_ target: String, at path: String) throws(FileError) {
         let temporary = path + "_tmp"
         try remove(temporary)
@@ -192,7 +192,7 @@ package enum Files {
         return count > 0 ? String(decoding: buffer[..<count], as: UTF8.self) : nil
     }
 
-    /// The path without links and dots; nil when it does not exist.
+    /// Resolves symbolic links, `.` and `..` in a path. Returns nil if the path does not exist.
     package static func realPath(_ path: String) -> String? {
         guard let resolved = realpath(path, nil) else { return nil }
         defer { free(resolved) }
@@ -227,7 +227,7 @@ package enum Files {
         guard mount("hugetlbfs", path, "hugetlbfs", 0, options) == 0 else {
             throw FileError("mount hugetlbfs", path)
         }
-        // The kernel takes no set-group-id bit from the options.
+        // Set the mode again, because the kernel ignores the setgid bit in the mount options.
         try changeMode(path, mode)
     }
 
@@ -243,7 +243,7 @@ package enum Files {
         }
     }
 
-    /// Everything that is mounted below a directory, in the order of mounting.
+    /// Returns the mount points below a directory, in the order in which they were mounted.
     package static func mountPoints(below directory: String) throws(FileError) -> [String] {
         try text("/proc/self/mountinfo").split(separator: "\n").compactMap { line in
             let fields = line.split(separator: " ")

@@ -3,10 +3,10 @@
 import CLinux
 import Glibc
 
-/// A file that is open until its last user is gone.
+/// A file descriptor that is closed when the last reference to this object is released.
 package final class OpenFile: Sendable {
-    /// `O_PATH`, which Swift's C overlay lacks. It refers to a file without opening its content, so no pipe blocks and
-    /// no device reacts.
+    /// `O_PATH`, which Swift's C overlay lacks. It refers to a file without opening its content, so opening a FIFO does
+    /// not block and opening a device has no side effects.
     package static let pathOnly: Int32 = 0x20_0000
 
     package let descriptor: Int32
@@ -34,7 +34,7 @@ package final class OpenFile: Sendable {
         return OpenFile(file, path)
     }
 
-    /// Writes at the file's place; all bytes, or it throws.
+    /// Writes all of `bytes` at the current file offset, or throws.
     package func append(_ bytes: [UInt8]) throws(FileError) { try Files.writeAll(bytes, descriptor, path) }
 
     package func changeMode(_ mode: mode_t) throws(FileError) {
@@ -46,7 +46,7 @@ package final class OpenFile: Sendable {
     }
 }
 
-/// The entries of an open directory. Their names are bytes, which need not be text.
+/// Reads the entries of an open directory. Names are returned as C strings, because they need not be valid UTF-8.
 final class DirectoryStream {
     /// The offset of the name in a directory entry. The fallback is right for all 64-bit machines.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
@@ -76,7 +76,7 @@ final class DirectoryStream {
         set { seekdir(stream, newValue) }
     }
 
-    /// The next name but `.` and `..`, good until the next call.
+    /// Returns the next name, skipping `.` and `..`, or nil at the end. The pointer is valid until the next call.
     func next() throws(FileError) -> UnsafePointer<CChar>? {
         while true {
             errno = 0

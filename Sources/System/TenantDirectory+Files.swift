@@ -1,10 +1,10 @@
-// File operations inside a `TenantDirectory`, a directory that a pod can modify. Each takes a single name; for a longer
-// path, open its directory first.
+// File operations inside a `TenantDirectory`, a directory that a pod can modify. Only `read` accepts a relative path.
+// The other functions work on direct entries of the directory; to reach a deeper file, open its parent directory first.
 import CLinux
 import Glibc
 
 extension TenantDirectory {
-    /// The first bytes of a regular file below the directory, at most `limit`.
+    /// Reads up to `limit` bytes from the regular file at the relative path `inner`.
     package func read(
         _ inner: String, links: Links = .inside, limit: Int = Files.fileBytesMax
     ) throws(FileError) -> [UInt8] {
@@ -12,7 +12,7 @@ extension TenantDirectory {
         return try Files.read(file, limit: limit)
     }
 
-    /// Names of the entries, ordered.
+    /// Returns the sorted names of the directory's entries.
     package func names() throws(FileError) -> [String] {
         let stream = try stream()
         var names: [String] = []
@@ -47,7 +47,7 @@ extension TenantDirectory {
         }
     }
 
-    /// A symbolic link, in place of whatever link or file has the name.
+    /// Creates a symbolic link called `name`, atomically replacing any link or file of that name.
     package func link(_ target: String, at name: String) throws(FileError) {
         let temporary = name + "_tmp"
         try check(temporary)
@@ -58,7 +58,7 @@ extension TenantDirectory {
         try rename(temporary, to: name)
     }
 
-    /// A new file in place of whatever has the name. Owner and mode are there before the content.
+    /// Replaces the entry `name` with a new file. The owner and mode are set before the content is written.
     package func write(
         _ bytes: [UInt8], to name: String, mode: mode_t, user: uid_t? = nil, group: gid_t? = nil
     ) throws(FileError) {
@@ -93,6 +93,7 @@ extension TenantDirectory {
         guard Self.isName(name) else { throw FileError("name", "\(path)/\(name)", EINVAL) }
     }
 
+    /// Whether `name` is a single path component that cannot lead out of the directory.
     private static func isName(_ name: String) -> Bool {
         !["", ".", ".."].contains(name) && !name.utf8.contains { $0 == UInt8(ascii: "/") || $0 == 0 }
     }

@@ -2,7 +2,7 @@
 // and little memory, however deep or wide the tree is.
 import Glibc
 
-/// A file that a walk has come to; good during the call that gets it.
+/// A directory entry that `forEachFile` visits. It is valid only during the call of `visit`.
 package struct TenantEntry {
     fileprivate let directory: Int32
     fileprivate let name: UnsafePointer<CChar>
@@ -20,8 +20,8 @@ package struct TenantEntry {
 }
 
 extension TenantDirectory {
-    /// Calls `visit` for each file below the directory, and for a directory before the files in it. It goes into a
-    /// directory when `visit` returns true. No link is followed.
+    /// Calls `visit` for every entry in the tree, parents before children. The walk descends into a directory only if
+    /// `visit` returns true for it. Symbolic links are not followed.
     package func forEachFile(_ visit: (TenantEntry) throws(FileError) -> Bool) throws(FileError) {
         var walk = TreeWalk(path)
         walk.begin(try stream())
@@ -38,9 +38,10 @@ extension TenantDirectory {
 }
 
 private struct TreeWalk {
-    /// The streams of directories below this depth are closed while the walk is further down.
+    /// Limits the number of open descriptors. Beyond this depth, a directory's stream is closed while the walk is in
+    /// one of its subdirectories, and reopened afterwards.
     private static let streamsMax = 32
-    /// Deeper directories are left out.
+    /// The walk skips directories that are nested deeper than this.
     private static let depthMax = 100_000
 
     private struct Level {
@@ -75,8 +76,9 @@ private struct TreeWalk {
         begin(try DirectoryStream(opened, path))
     }
 
-    /// Returns to the parent directory. If the tenant has moved the current one away, the walk continues further up and
-    /// skips its former siblings.
+    /// Returns to the parent directory. If the parent's stream was closed and the pod has since moved the current
+    /// directory, `..` no longer leads to the parent. The walk then continues at the nearest ancestor that is still
+    /// open.
     mutating func leave() throws(FileError) {
         guard let left = levels.popLast()?.stream, let above = levels.last, above.stream == nil else { return }
         let opened = openat(left.descriptor, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)

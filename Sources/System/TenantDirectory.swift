@@ -19,9 +19,9 @@ package final class TenantDirectory: Sendable {
     let file: OpenFile
     package var path: String { file.path }
 
-    /// Opens a directory at a path that is not the tenant's: links there are followed.
+    /// Opens the root of the tree. Symbolic links in `path` are followed, so the pod must have no control over `path`.
     package convenience init(_ path: String) throws(FileError) {
-        // The right to enter is enough: root may have no other on a network's file system.
+        // Use `O_PATH`, which needs only search permission. On a network file system, root may lack read permission.
         let descriptor = Glibc.open(path, OpenFile.pathOnly | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", path) }
         self.init(OpenFile(descriptor, path))
@@ -31,7 +31,7 @@ package final class TenantDirectory: Sendable {
 
     package var status: FileStatus? { file.status }
 
-    /// A directory below this one; `making`: as for `open`.
+    /// Opens the subdirectory at the relative path `inner`. If `mode` is given, missing directories are created.
     package func directory(
         _ inner: String, links: Links = .inside, making mode: mode_t? = nil
     ) throws(FileError) -> TenantDirectory {
@@ -41,8 +41,9 @@ package final class TenantDirectory: Sendable {
         return TenantDirectory(OpenFile(descriptor, found.path))
     }
 
-    /// Finds a file below the directory, without opening it for reading. `making`: directories that are missing are
-    /// made with this mode. `byParts` goes the way of kernels that lack openat2.
+    /// Resolves the relative path `inner` and returns an `O_PATH` descriptor for it. If `mode` is given, missing
+    /// directories are created with that mode. `byParts` forces the fallback for kernels without openat2, which
+    /// resolves one component at a time.
     package func open(
         _ inner: String, links: Links = .inside, making mode: mode_t? = nil, byParts: Bool = false
     ) throws(FileError) -> OpenFile {
@@ -54,11 +55,12 @@ package final class TenantDirectory: Sendable {
                 Resolve.inside | (links == .refused ? Resolve.noLinks : 0))
             if found >= 0 { return OpenFile(found, "\(self.path)/\(path)") }
         }
-        // Also for missing parts, for absolute links that stay inside, and for the reason of a refusal.
+        // Fall back to resolving one component at a time. Unlike openat2, this creates missing directories, follows
+        // absolute links that point into this directory, and reports which component failed.
         return try walk(parts, links, mode)
     }
 
-    /// Bits of openat2.
+    /// The `resolve` flags of openat2.
     private enum Resolve {
         /// RESOLVE_BENEATH and RESOLVE_NO_MAGICLINKS.
         static let inside: UInt64 = 0x08 | 0x02
@@ -66,12 +68,13 @@ package final class TenantDirectory: Sendable {
         static let noLinks: UInt64 = 0x04
     }
 
-    /// Splits by bytes, not characters: a combining accent after a slash belongs to the next name.
+    /// Splits a path into components. It compares bytes, because Swift would treat a slash followed by a combining
+    /// accent as one character.
     private static func parts(_ path: String) -> [String] {
         path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }.filter { $0 != "." }
     }
 
-    // MARK: part by part
+    // MARK: resolving one component at a time
 
     /// One component of a path. If it is missing, a directory with `mode` is created; without a mode it must exist.
     private struct Part {
@@ -80,7 +83,8 @@ package final class TenantDirectory: Sendable {
     }
 
     private func walk(_ parts: [String], _ links: Links, _ mode: mode_t?) throws(FileError) -> OpenFile {
-        // The next part is the last. Those that a link names are never made.
+        // `waiting` is a stack of the components still to resolve, and `passed` is the path from the root to `current`.
+        // Components that come from a link's target have no mode, so they are never created.
         var waiting = parts.reversed().map { Part(name: $0, mode: mode) }
         var (passed, current) = ([String](), file)
         var (partsLeft, linksLeft) = (Self.partsMax, links == .refused ? 0 : Self.linksMax)
@@ -88,7 +92,8 @@ package final class TenantDirectory: Sendable {
             partsLeft -= 1
             guard partsLeft > 0 else { throw FileError("open", current.path, ELOOP) }
             if part.name == ".." {
-                // Not through the directory's own `..`: the tenant may have moved it.
+                // Resolve the parent again from the root. The real `..` is unsafe, because the pod may have moved the
+                // current directory elsewhere.
                 guard passed.popLast() != nil else { throw FileError("open", "\(path)/..", EXDEV) }
                 waiting += passed.reversed().map { Part(name: $0) }
                 (passed, current) = ([], file)
@@ -123,7 +128,7 @@ package final class TenantDirectory: Sendable {
         return OpenFile(found, path)
     }
 
-    /// Makes a directory with exactly this mode, whatever the umask.
+    /// Creates a directory with exactly this mode, regardless of the umask.
     private func make(_ name: String, in directory: OpenFile, _ mode: mode_t) throws(FileError) {
         let path = "\(directory.path)/\(name)"
         guard mkdirat(directory.descriptor, name, 0o700) == 0 else {
@@ -143,7 +148,8 @@ package final class TenantDirectory: Sendable {
         return String(decoding: bytes[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
-    /// The parts of a link's target. An absolute one has to lead into the directory, as the machine sees it.
+    /// Returns the components of a link's target. An absolute target is made relative to this directory; if it points
+    /// outside, the function throws `EXDEV`.
     private func inner(_ target: String, _ link: String) throws(FileError) -> [String] {
         let parts = Self.parts(target)
         guard target.utf8.first == UInt8(ascii: "/") else { return parts }

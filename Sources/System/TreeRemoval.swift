@@ -3,9 +3,9 @@
 import Glibc
 
 struct TreeRemoval {
-    /// A directory below this depth is moved to the top of the tree, and removed there.
+    /// Limits the recursion. A directory at this depth is moved to the top of the tree and removed from there.
     private static let depthMax = 32
-    /// The total number of times that a directory is emptied again because new files appeared.
+    /// How often in total a directory may be emptied again because new files appeared. After that, the removal fails.
     private static let repeatsMax = 1000
 
     private let path: String
@@ -14,17 +14,18 @@ struct TreeRemoval {
 
     init(_ path: String) { self.path = path }
 
-    /// Removes an entry and its content. `top` is the directory at the root of the tree, or nil when that itself is
-    /// removed.
+    /// Removes an entry and its content. `top` is the descriptor of the tree's root, or nil if the entry is the root.
     mutating func remove(
         _ name: UnsafePointer<CChar>, in directory: Int32, top: Int32? = nil, depth: Int = 0
     ) throws(FileError) {
+        // Try unlink, then rmdir. If the directory is not empty, empty it and try again. The loop is needed because
+        // another process may add or replace entries at any time.
         var movesBefore: Int?
         while true {
             if unlinkat(directory, name, 0) == 0 || errno == ENOENT { return }
             let refusal = errno
             guard refusal == EISDIR || refusal == EPERM else { throw failure("unlink", name, refusal) }
-            // This refuses mounts, before anything below them is touched.
+            // For a mount point, rmdir fails with EBUSY, so the mounted files are never touched.
             if unlinkat(directory, name, AT_REMOVEDIR) == 0 || errno == ENOENT { return }
             switch errno {
             case ENOTEMPTY, EEXIST:
@@ -48,7 +49,7 @@ struct TreeRemoval {
     ) throws(FileError) {
         let opened = openat(directory, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard opened >= 0 else {
-            // It was exchanged for something else, which the next try removes.
+            // The directory was removed or replaced in the meantime. The caller's next attempt removes the replacement.
             if [ENOENT, ELOOP, ENOTDIR].contains(errno) { return }
             throw failure("open", name, errno)
         }
