@@ -14,15 +14,15 @@ package struct ContainerMount: Sendable, Equatable {
     package var hostPath: String
     package var isReadOnly = false
     package var propagation = MountPropagation.none
-    /// The runtime gives the files the container's SELinux label.
+    /// Whether the runtime relabels the files with the container's SELinux label.
     package var isRelabelled = false
     /// Whether the mounts below a read-only mount are read-only too.
     package var isReadOnlyRecursively = false
-    /// The ids as which the container sees the files' owners.
+    /// The ID mapping for an ID-mapped mount; nil if the pod has no user namespace.
     package var users: UserRange?
-    /// An image whose files are shown instead of those at `hostPath`.
+    /// An image to mount instead of `hostPath`.
     package var image = ""
-    /// The part of the image that is shown; empty for all of it.
+    /// The directory of the image to mount; empty for the whole image.
     package var imageSubPath = ""
     package init(containerPath: String, hostPath: String, isReadOnly: Bool = false) {
         self.containerPath = containerPath
@@ -46,7 +46,7 @@ package struct ContainerMount: Sendable, Equatable {
     }
 }
 
-/// CPU and memory of a container or a pod. 0 leaves a value as it is, -1 removes a limit.
+/// The cgroup settings of a container or a pod. 0 leaves a value unchanged, and -1 removes a limit.
 package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var cpuPeriod: Int64 = 0
     package var cpuQuota: Int64 = 0
@@ -55,11 +55,11 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var oomScoreAdjust: Int64 = 0
     /// The CPUs that the container may use, such as `0-3,8`; empty leaves them unchanged.
     package var processors = ""
-    /// NUMA nodes from which it gets memory, as `0-1`; empty leaves them as they are.
+    /// The NUMA nodes from which the container gets memory, such as `0-1`; empty leaves them unchanged.
     package var memoryNodes = ""
     /// The huge page limits in bytes, by page size such as `2MB`.
     package var hugePages: [String: Int64] = [:]
-    /// Values for files of cgroup version 2.
+    /// Values to write to cgroup v2 files, by file name (`unified` in CRI).
     package var files: [String: String] = [:]
     /// The process limit; 0 for no limit. Applies only to a pod's cgroup, which the kubelet creates itself.
     package var processesMax: Int64 = 0
@@ -116,7 +116,7 @@ package struct ContainerSecurity: Sendable, Equatable {
     package var isPrivileged = false
     package var namespaces = NamespaceOptions()
     package var runAsUser: Int64?
-    /// The image's own user, where it is a name.
+    /// The image's user, if the image specifies it by name instead of by ID.
     package var runAsUsername = ""
     package var runAsGroup: Int64?
     package var isRootReadOnly = false
@@ -152,7 +152,7 @@ package struct ContainerSecurity: Sendable, Equatable {
         w.strings(14, readOnlyPaths)
         if let seccomp { w.message(15) { seccomp.write(&$0) } }
         if let appArmor {
-            // Older runtimes read the profile's name alone.
+            // Also send the deprecated profile name, which is all that older runtimes read.
             w.string(9, appArmor.legacyName)
             w.message(16) { appArmor.write(&$0) }
         }
@@ -173,7 +173,7 @@ package struct ContainerConfig: Sendable, Equatable {
     package var name = ""
     package var attempt: UInt32 = 0
     package var image = ""
-    /// The image as the pod names it: CRI-O looks for the signatures that this name must have.
+    /// The image name as written in the pod's spec. CRI-O uses it to select the signature policy.
     package var imageName = ""
     package var command: [String] = []
     package var arguments: [String] = []
@@ -265,7 +265,7 @@ struct ContainerMetadata: ProtobufMessage {
     }
 }
 
-/// A container as a list shows it.
+/// A container as `ListContainers` returns it.
 package struct ContainerEntry: Sendable, Equatable, ProtobufMessage {
     package var id = ""
     package var sandboxID = ""
@@ -316,15 +316,15 @@ package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     package var logPath = ""
     /// The resources that the runtime has applied; nil if it does not report them.
     package var resources: ContainerResources?
-    /// Mounts that are read-only with everything below them.
+    /// The container paths of the mounts that are recursively read-only.
     package var recursiveMounts: Set<String> = []
-    /// The first process's ids; nil when the runtime does not say.
+    /// The user and groups of the container's first process; nil if the runtime does not report them.
     package var user: ContainerUser?
-    /// The signal that will end it; nil when the runtime does not say.
+    /// The container's stop signal; nil if the runtime does not report it.
     package var stopSignal: String?
     package init() {}
 
-    /// The id as the API has it: `containerd://<id>`, `cri-o://<id>`, `docker://<id>`.
+    /// The ID as it appears in a pod's status, such as `containerd://<id>` or `cri-o://<id>`.
     package var fullID: String { "\(runtime)://\(id)" }
 
     package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {

@@ -1,7 +1,7 @@
 // The protocol between the kubelet and a container runtime. `RuntimeClient` implements it with CRI v1, and tests have
 // fakes. Any call may fail, and none may be retried blindly: the pod's next sync decides what to do.
 
-/// Why the runtime refused or could not be asked. `code` is the gRPC status code.
+/// An error from the runtime, or from the connection to it. `code` is the gRPC status code.
 package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Int
     package var message: String
@@ -48,7 +48,7 @@ package protocol ContainerRuntime: Sendable {
     )
         async throws(RuntimeError) -> String
     func startContainer(_ id: String) async throws(RuntimeError)
-    /// Returns when the container is dead; it is killed after `timeoutSeconds`.
+    /// Stops a container and returns once it has exited. It is killed after `timeoutSeconds`.
     func stopContainer(_ id: String, timeoutSeconds: Int64) async throws(RuntimeError)
     func removeContainer(_ id: String) async throws(RuntimeError)
     func containers() async throws(RuntimeError) -> [ContainerEntry]
@@ -59,11 +59,11 @@ package protocol ContainerRuntime: Sendable {
     func updateSandbox(
         _ id: String, resources: ContainerResources, overhead: ContainerResources?
     ) async throws(RuntimeError)
-    /// Writes the container's state to an archive at `location`; 0 seconds: the runtime's own limit.
+    /// Writes the container's state to an archive at `location`. A timeout of 0 selects the runtime's default.
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError)
     func reopenLog(_ id: String) async throws(RuntimeError)
     func execSync(_ id: String, command: [String], timeoutSeconds: Int64) async throws(RuntimeError) -> ExecResult
-    /// The URL at which the runtime's streaming server waits for this one session.
+    /// Prepares an exec session, and returns its single-use URL on the runtime's streaming server.
     func exec(_ id: String, command: [String], _ streams: StreamOptions) async throws(RuntimeError) -> String
     func attach(_ id: String, _ streams: StreamOptions) async throws(RuntimeError) -> String
     func portForward(sandboxID: String, ports: [Int32]) async throws(RuntimeError) -> String
@@ -77,12 +77,12 @@ package protocol ContainerRuntime: Sendable {
         async throws(RuntimeError) -> String
     func removeImage(_ reference: String) async throws(RuntimeError)
     func imageFilesystems() async throws(RuntimeError) -> [FilesystemUsage]
-    /// The image's files, read-only, kept under `key` until `removeView`.
+    /// Creates a read-only snapshot of an image and returns its mounts. It is kept under `key` until `removeView`.
     func viewImage(_ reference: String, key: String) async throws(RuntimeError) -> [SnapshotMount]
     func removeView(_ key: String) async throws(RuntimeError)
 }
 
-/// Which streams of a container an exec or attach wants.
+/// The streams that an exec or attach session uses.
 package struct StreamOptions: Sendable, Equatable {
     package var stdin = false
     package var stdout = false

@@ -24,7 +24,7 @@ package enum GroupDriver: String, Sendable, CaseIterable {
     }
 }
 
-/// `LinuxRuntimeConfiguration`: the value 0, which is not sent, means systemd.
+/// The message `LinuxRuntimeConfiguration`. The default is systemd, whose value 0 protobuf omits on the wire.
 struct GroupDriverAnswer: ProtobufMessage {
     var driver: GroupDriver? = .systemd
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -37,7 +37,7 @@ struct GroupDriverAnswer: ProtobufMessage {
     }
 }
 
-/// The part of `StatusResponse` that a runtime adds when it is asked for details.
+/// The `info` map that `StatusResponse` contains for a verbose request.
 struct RuntimeDetails: ProtobufMessage {
     var texts: [String: String] = [:]
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -51,7 +51,7 @@ extension RuntimeClient {
             let answer: SingleMessage<GroupDriverAnswer> = try decode(try await unary("RuntimeConfig"))
             if let driver = answer.value?.driver { return driver }
         } catch  where error.isUnimplemented {
-            // containerd has this call since version 2.
+            // containerd before version 2 lacks this call, so fall back to reading its configuration.
         }
         let details: RuntimeDetails = try decode(try await unary("Status") { $0.bool(1, true) })
         return details.texts["config"].flatMap { GroupDriver(containerd: $0) }

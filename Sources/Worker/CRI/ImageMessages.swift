@@ -26,7 +26,7 @@ package struct Image: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// `Int64Value`, `UInt64Value`.
+/// The wrapper messages `Int64Value` and `UInt64Value`.
 struct WrappedInt: ProtobufMessage {
     var value: Int64 = 0
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -67,11 +67,11 @@ package struct RuntimeVersion: Sendable, Equatable, ProtobufMessage {
 }
 
 extension RuntimeVersion {
-    /// How a volume can show an image.
+    /// Which component mounts image volumes.
     package enum ImageVolumes: Sendable { case byRuntime, byKubelet, none }
 
-    /// containerd mounts images itself from 2.1 on, and offers their files before. cri-dockerd does neither. Other
-    /// runtimes are assumed to mount them.
+    /// containerd mounts image volumes itself from version 2.1; with older versions the kubelet mounts a snapshot.
+    /// cri-dockerd supports neither. Other runtimes are assumed to mount them.
     package var imageVolumes: ImageVolumes {
         name == "docker" ? .none : (isFrom(2, 1) ? .byRuntime : .byKubelet)
     }
@@ -88,7 +88,7 @@ extension RuntimeVersion {
     }
 }
 
-/// `RuntimeReady`, `NetworkReady`.
+/// A condition of the runtime, such as `RuntimeReady` or `NetworkReady`.
 package struct RuntimeCondition: Sendable, Equatable, ProtobufMessage {
     package var type = ""
     package var isTrue = false
@@ -106,7 +106,7 @@ package struct RuntimeCondition: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// How much an image filesystem holds.
+/// The usage of an image file system or of a container's writable layer.
 package struct FilesystemUsage: Sendable, Equatable, ProtobufMessage {
     package var mountpoint = ""
     package var usedBytes: UInt64 = 0

@@ -5,7 +5,7 @@ import Protobuf
 /// A message that is read field by field; unknown fields are skipped.
 package protocol ProtobufMessage {
     init()
-    /// Stores the field at which `reader` stands.
+    /// Decodes the reader's current field and stores its value.
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError)
 }
 
@@ -19,7 +19,7 @@ extension ProtobufMessage {
 }
 
 extension [String: String] {
-    /// Adds the entry of a `map<string, string>` at which `reader` stands.
+    /// Decodes the reader's current field as an entry of a `map<string, string>`, and adds it.
     package mutating func readEntry(_ reader: inout ProtobufReader) throws(ProtobufError) {
         let entry = try reader.stringPair()
         self[entry.key] = entry.value

@@ -1,7 +1,7 @@
 // The optional features that a container runtime reports. An older runtime reports none, and is assumed to have none.
 import Protobuf
 
-/// The features of one handler, which a RuntimeClass names; "" is the default one.
+/// The features of one runtime handler, which a RuntimeClass selects by name. The default handler's name is empty.
 package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
     package var name = ""
     /// Whether the runtime can make the mounts below a read-only mount read-only too.
@@ -24,10 +24,10 @@ package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// The part of `StatusResponse` beside the conditions.
+/// The handlers and features from a `StatusResponse`.
 package struct RuntimeAbilities: Sendable, Equatable, ProtobufMessage {
     package var handlers: [HandlerAbilities] = []
-    /// A container can be kept out of the groups that its image names.
+    /// Whether the runtime supports `supplementalGroupsPolicy: Strict`, which ignores the groups from the image.
     package var hasStrictGroups = false
     package init() {}
 

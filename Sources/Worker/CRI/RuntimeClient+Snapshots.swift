@@ -4,7 +4,7 @@
 import API
 import Protobuf
 
-/// A file system that a program may mount (`containerd.types.Mount`).
+/// The arguments for mounting a snapshot (`containerd.types.Mount`).
 package struct SnapshotMount: Sendable, Equatable, ProtobufMessage {
     package var type = ""
     package var source = ""
@@ -53,7 +53,7 @@ extension RuntimeClient {
         do throws(RuntimeError) {
             return try await mounts("View", parent: layers)
         } catch {
-            // An earlier try, or a previous kubelet process, made it.
+            // Reuse the snapshot if an earlier attempt or a previous kubelet process has already created it.
             guard error.code == Self.alreadyExists else { throw error }
             return try await mounts("Mounts", parent: "")
         }
@@ -66,7 +66,7 @@ extension RuntimeClient {
         _ = try await call(Self.service + "Remove", request.bytes, Self.callSeconds)
     }
 
-    /// The name under which the image's unpacked layers are kept.
+    /// Returns the image's chain ID, the name of the snapshot that holds its unpacked layers.
     private func layers(of reference: String) async throws(RuntimeError) -> String {
         let answer: ImageDetails = try decode(
             try await unary("ImageStatus", service: "ImageService") {

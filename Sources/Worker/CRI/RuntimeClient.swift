@@ -4,14 +4,13 @@ import Protobuf
 
 /// A container runtime behind a CRI v1 socket.
 package struct RuntimeClient: ContainerRuntime {
-    /// One unary gRPC call: path ("/runtime.v1.RuntimeService/Version"), request, seconds until it is given up.
+    /// Makes one unary gRPC call to a path such as `/runtime.v1.RuntimeService/Version`, and returns the response.
     package typealias Call =
         @Sendable (_ path: String, _ request: [UInt8], _ timeoutSeconds: Int64) async throws(RuntimeError) -> [UInt8]
 
     /// Kubernetes' default timeout for calls that neither stop, pull nor execute.
     package static let callSeconds: Int64 = 120
-    /// The timeout of a pull. Pods share a pull, and containerd 1.6 never gives up a stalled one, so they would
-    /// otherwise wait for ever.
+    /// The timeout of a pull. containerd 1.6 never aborts a stalled pull, so all pods that share it would wait forever.
     static let pullSeconds: Int64 = 3600
     /// The timeout of commands that have none of their own. Hooks end with their container or with the pod's grace
     /// period.

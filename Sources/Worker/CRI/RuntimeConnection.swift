@@ -1,11 +1,12 @@
-// The real transport of RuntimeClient: one gRPC connection on the runtime's socket, dialled again when it is lost.
-// It exists so that RuntimeClient knows no sockets. It must never retry a call: the runtime may have done it already.
+// The transport for `RuntimeClient`: one gRPC connection to the runtime's socket, which is re-established when it is
+// lost. It must never retry a call, because the runtime may already have executed it.
 import NIOCore
 import NetGRPC
 
 extension RuntimeClient {
-    /// Connects to `unix:///run/containerd/containerd.sock` (or a plain path); the first call dials. Calls name the
-    /// containerd namespace in which CRI keeps its objects: containerd's own services need it, CRI ignores it.
+    /// Creates a client for an endpoint such as `unix:///run/containerd/containerd.sock`, or a plain path. It connects
+    /// on the first call. Every call names the containerd namespace `k8s.io`, which containerd's own services require
+    /// and CRI ignores.
     package static func connect(
         endpoint: String, group: any EventLoopGroup
     ) -> (

@@ -1,5 +1,5 @@
-// CRI v1 messages about pod sandboxes. Field numbers are those of runtime.v1.
-// Only what the kubelet sends or reads; it must never send a field that the pod did not ask for.
+// The CRI v1 messages about pod sandboxes, with the field numbers of runtime.v1. They have only the fields that the
+// kubelet sends or reads.
 import Protobuf
 
 /// The owner of a namespace that a container uses (`runtime.v1.NamespaceMode`).
@@ -33,7 +33,7 @@ package struct NamespaceOptions: Sendable, Equatable {
     }
 }
 
-/// Ids of a pod: 0 inside is `first` on the machine.
+/// The user and group IDs of a pod's user namespace. ID 0 in the pod is ID `first` on the machine.
 package struct UserRange: Sendable, Hashable {
     /// The number of IDs of one pod, as in Kubernetes.
     package static let count: UInt32 = 65_536
@@ -68,7 +68,7 @@ package struct SecurityProfile: Sendable, Equatable {
         w.string(2, localhost)
     }
 
-    /// The profile as one word.
+    /// The profile in the deprecated string form.
     var legacyName: String {
         switch kind {
         case .runtimeDefault: "runtime/default"
@@ -172,7 +172,7 @@ package struct SandboxConfig: Sendable, Equatable {
     package var security = SandboxSecurity()
     /// The resources that the runtime itself needs for the pod; nil if its runtime class has no overhead.
     package var overhead: ContainerResources?
-    /// The sum that all containers need: a runtime with virtual machines makes one of that size.
+    /// The total resources of all containers, from which a VM-based runtime sizes its virtual machine.
     package var resources: ContainerResources?
     package init() {}
 
@@ -200,7 +200,7 @@ package struct SandboxConfig: Sendable, Equatable {
     }
 }
 
-/// A sandbox as a list or a status shows it.
+/// A sandbox as `ListPodSandbox` returns it.
 package struct Sandbox: Sendable, Equatable, ProtobufMessage {
     package var id = ""
     package var metadata = SandboxMetadata()
@@ -242,7 +242,7 @@ package struct SandboxStatus: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// `PodSandboxNetworkStatus`: the main address, then the others.
+/// The message `PodSandboxNetworkStatus`. The primary address comes first.
 struct SandboxAddresses: ProtobufMessage {
     var ips: [String] = []
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
