@@ -1,12 +1,12 @@
-// Cache of upstream servers' answers, positive and negative ones. Pure; time is an argument. Bounded in entries and
-// bytes: when it is full, the oldest go first.
+// Caches positive and negative answers from upstream DNS servers. It is limited in entries and bytes, and evicts the
+// oldest entries first. No I/O: the time is an argument.
 import NetDNS
 
 package struct AnswerCache: Sendable {
     package static let entriesMax = 10_000
     package static let bytesMax = 8 << 20
 
-    /// Answers depend on the client's DNSSEC flags, too.
+    /// The cache key. It includes the client's DNSSEC flags, because they affect the answer.
     package struct Key: Hashable, Sendable {
         var question: DNSQuestion
         var wantsSignatures: Bool
@@ -24,7 +24,8 @@ package struct AnswerCache: Sendable {
         var number: UInt64
     }
     private var entries: [Key: Entry] = [:]
-    /// Keys in the order in which they were added; a key that was added again is in it more than once.
+    /// The keys in insertion order, starting at index `first`. A key that was added again appears more than once; only
+    /// the occurrence whose `number` matches its entry is current.
     private var order: [(key: Key, number: UInt64)] = []
     private var first = 0
     private var bytes = 0

@@ -45,7 +45,7 @@ final class DNSForwarder: Sendable {
         state.withLock { ($0.servers, $0.silentUntil) = (servers, [:]) }
     }
 
-    /// `reply` gets nil when no server answered, or the client has too many questions open.
+    /// Forwards a question. `reply` gets nil if no server answered, or if the client has too many pending queries.
     func ask(
         _ question: DNSQuestion, for query: DNSQuery, client: String, overTCP: Bool,
         _ reply: @escaping @Sendable (ForwardedAnswer?) -> Void
@@ -77,7 +77,7 @@ final class DNSForwarder: Sendable {
         _ done: @escaping @Sendable (ForwardedAnswer?) -> Void
     ) {
         guard let server = rest.first else { return done(fallback) }
-        // On the loop's thread, since a socket belongs to the network namespace of the thread that makes it.
+        // Create the socket on the loop's thread, because a socket belongs to the network namespace of its creator.
         loop.execute { [self] in
             let promise = loop.makePromise(of: ForwardedAnswer.self)
             let id = UInt16.random(in: 0 ... .max)
@@ -98,7 +98,7 @@ final class DNSForwarder: Sendable {
                 switch result {
                 case .success(let answer):
                     state.withLock { _ = $0.silentUntil.removeValue(forKey: server) }
-                    // This server has failed or refuses: the next one may answer.
+                    // After SERVFAIL or REFUSED, try the next server, and keep this answer as a fallback.
                     if [DNSCode.serverFailure, DNSCode.refused].contains(answer.code), rest.count > 1 {
                         attempt(exchange, rest.dropFirst(), fallback: answer, done)
                     } else {
@@ -148,7 +148,7 @@ final class DNSForwarder: Sendable {
     }
 }
 
-/// Passes on datagrams without their addresses: the socket is connected to one server.
+/// Converts between addressed datagrams and plain buffers, for a socket that is connected to one server.
 private final class DatagramContent: ChannelDuplexHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
     typealias InboundOut = ByteBuffer
@@ -187,7 +187,7 @@ private final class AnswerWaiter: ChannelInboundHandler {
         promise.succeed(answer)
     }
 
-    /// A closed port answers with an ICMP error, which fails the question at once.
+    /// Fails the query immediately, for example after an ICMP error from a closed port.
     func errorCaught(context: ChannelHandlerContext, error: any Error) { promise.fail(error) }
 
     func channelInactive(context: ChannelHandlerContext) { promise.fail(ChannelError.eof) }

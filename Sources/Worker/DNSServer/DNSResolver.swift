@@ -20,9 +20,9 @@ struct DNSRequest: Sendable {
 }
 
 final class DNSResolver: Sendable {
-    /// How long a question waits for the watches; clients ask again after 5 s.
+    /// How long a query waits for the zone's initial sync. It is shorter than the 5 s after which clients retry.
     static let waitMax = TimeAmount.seconds(3)
-    /// How long a server that stops waits for answers of upstream servers.
+    /// How long a stopping server waits for pending answers.
     static let finishMax = TimeAmount.seconds(1)
 
     private let zone: SharedZone
@@ -38,7 +38,8 @@ final class DNSResolver: Sendable {
         self.loop = loop
     }
 
-    /// Calls `reply` once with the answer's bytes, now or later; never for a packet that is not a query.
+    /// Resolves a query and calls `reply` once with the answer, now or later. Packets that are not queries get no
+    /// reply.
     func resolve(_ bytes: [UInt8], client: String, overTCP: Bool, _ reply: @escaping @Sendable ([UInt8]) -> Void) {
         let query: DNSQuery
         do {
@@ -67,7 +68,7 @@ final class DNSResolver: Sendable {
     /// Empties the cache.
     func forget() { cache.withLock { $0 = AnswerCache() } }
 
-    /// Returns when every question is answered, or after `finishMax`.
+    /// Waits until all queries are answered, for at most `finishMax`.
     func finish() async {
         let deadline = NIODeadline.now() + Self.finishMax
         while open.load(ordering: .relaxed) > 0, NIODeadline.now() < deadline {
@@ -95,8 +96,8 @@ final class DNSResolver: Sendable {
         }
     }
 
-    /// Resolves the target of an ExternalName service. Most clients expect the addresses together with the alias and do
-    /// not ask again.
+    /// Resolves the target of an ExternalName Service upstream. Most clients expect the addresses in the same response
+    /// as the CNAME, and do not send a second query.
     private func follow(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
         let question = DNSQuestion(name: target, type: request.query.question.type)
         ask(question, request) { answer, age in
@@ -125,7 +126,7 @@ final class DNSResolver: Sendable {
 
     private static var seconds: Int { Int(NIODeadline.now().uptimeNanoseconds / 1_000_000_000) }
 
-    /// The header alone, with the error code.
+    /// Returns a header-only FORMERR response for a malformed query.
     private static func formatError(_ bytes: [UInt8]) -> [UInt8] {
         [bytes[0], bytes[1], 0x80, DNSCode.formatError, 0, 0, 0, 0, 0, 0, 0, 0]
     }

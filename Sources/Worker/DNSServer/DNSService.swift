@@ -1,6 +1,6 @@
-// Answers DNS over UDP and TCP: the cluster's zone from memory, everything else from the upstream servers. One event
-// loop owns all. Limits: queries waiting for upstream, TCP connections, their idle time and open questions, message
-// sizes. A malformed packet is dropped or refused.
+// The DNS server, on UDP and TCP. It answers for the cluster's zone from memory and forwards all other names. A single
+// event loop handles all clients. Pending queries, TCP connections, idle time and message sizes are limited, and
+// malformed packets are dropped or rejected.
 import Logging
 import NIOCore
 import NIOPosix
@@ -40,7 +40,7 @@ package final class DNSService: Sendable {
     private let channels = Mutex<[any Channel]>([])
     private let resolver = Mutex<DNSResolver?>(nil)
 
-    /// Questions to upstream servers leave through `forwardGroup`, whose threads may live in another network namespace.
+    /// Upstream queries are sent from `forwardGroup`, whose threads may be in another network namespace.
     package init(
         configuration: DNSConfiguration, zone: SharedZone, group: any EventLoopGroup,
         forwardGroup: (any EventLoopGroup)? = nil, logger: Logger
@@ -60,14 +60,14 @@ package final class DNSService: Sendable {
         resolver.withLock { $0 }?.forget()
     }
 
-    /// Listens on UDP and TCP; throws when an address cannot be bound. `sockets`: bound already, one pair for each of
-    /// the configuration's hosts; they belong to the service from now on.
+    /// Starts listening on UDP and TCP. Throws if an address cannot be bound. `sockets`, if given, has a pair of bound
+    /// sockets for each of the configured hosts; the service takes ownership of them.
     package func start(_ sockets: [(datagrams: CInt, streams: CInt)]? = nil) async throws {
         let loop = group.next()
         let resolver = DNSResolver(zone: zone, forwarder: forwarder, loop: loop)
         let port = configuration.port
         for (index, host) in configuration.hosts.enumerated() {
-            // On the loop's thread, since a socket belongs to the network namespace of the thread that makes it.
+            // Create the socket on the loop's thread, because a socket belongs to the network namespace of its creator.
             let udp = try await loop.flatSubmit {
                 let bootstrap = Self.datagrams(loop, resolver)
                 return sockets.map { bootstrap.withBoundSocket($0[index].datagrams) }
@@ -116,7 +116,7 @@ package final class DNSService: Sendable {
     /// The UDP port that is bound.
     package var port: Int? { channels.withLock { $0.first?.localAddress?.port } }
 
-    /// Takes no more queries, and answers those that it has taken.
+    /// Stops reading queries, answers the pending ones, and closes the sockets.
     package func stop() async {
         let open = channels.withLock { channels in
             defer { channels = [] }
@@ -134,7 +134,7 @@ package final class DNSService: Sendable {
     }
 }
 
-/// Connections, shared among clients.
+/// Limits the number of TCP connections, and shares that limit fairly among clients.
 private final class SharedPlaces: Sendable {
     private let places: Mutex<FairPlaces>
     init(_ most: Int) { places = Mutex(FairPlaces(most)) }
@@ -159,7 +159,7 @@ final class DNSDatagramHandler: ChannelInboundHandler {
     }
 }
 
-/// Questions over one connection; answers leave as they come, in any order (RFC 7766 §6.2.1.1).
+/// Handles the queries of one TCP connection. Answers are sent as they become ready, in any order (RFC 7766 §6.2.1.1).
 final class DNSStreamHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -188,7 +188,7 @@ final class DNSStreamHandler: ChannelInboundHandler {
         open += 1
         readWhileRoom(channel)
         resolver.resolve(bytes, client: client, overTCP: true) { answer in
-            // A question is open until its answer is sent, so that a client that does not read stays within the limit.
+            // Count the query until its answer is written, so that a client that does not read runs into the limit.
             channel.writeAndFlush(ByteBuffer(bytes: answer)).whenComplete { _ in
                 bound.value.open -= 1
                 bound.value.readWhileRoom(channel)

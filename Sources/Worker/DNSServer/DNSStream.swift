@@ -1,4 +1,4 @@
-// DNS over TCP: each message has its length in two bytes before it (RFC 1035 §4.2.2).
+// The framing of DNS over TCP: each message is preceded by its two-byte length (RFC 1035 §4.2.2).
 import NIOCore
 
 struct DNSMessageDecoder: ByteToMessageDecoder {

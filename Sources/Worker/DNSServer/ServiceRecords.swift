@@ -19,9 +19,9 @@ package struct HostAddress: Hashable, Sendable {
 /// One address behind a service.
 package struct EndpointRecord: Hashable, Sendable {
     package var address: HostAddress
-    /// The pod's own hostname, when it has one with this service as its subdomain.
+    /// The pod's hostname, if it has one and its subdomain is this Service.
     package var hostname: String?
-    /// The address with dashes, for endpoints without a hostname.
+    /// The name for an endpoint without a hostname: its address with dashes, such as `10-244-1-5`.
     package var assignedName: String
     package var isReady: Bool
 
@@ -63,7 +63,7 @@ package struct ServiceRecord: Hashable, Sendable {
         let texts = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
         let addresses = texts.isEmpty ? [spec["clusterIP"]?.string ?? ""] : texts
         isHeadless = addresses[0] == "None"
-        // An address after `None`, or a second one of a family, was never allocated to this service.
+        // Keep only the first address of each IP family, and none for a headless Service. No others were allocated.
         var families: Set<Bool> = []
         clusterAddresses =
             isHeadless ? [] : addresses.compactMap { HostAddress($0) }.filter { families.insert($0.isIPv4).inserted }

@@ -18,7 +18,7 @@ package final class SharedZone: Sendable {
     /// With `isComplete`, the zone has all records from the start.
     package init(_ zone: Zone, isComplete: Bool = false) { state = Mutex(State(zone: zone, isComplete: isComplete)) }
 
-    /// The watches have delivered everything that there was.
+    /// Marks the zone as synced, once the watches have delivered their initial lists, and resumes the waiting queries.
     package func markComplete() {
         let waiting = state.withLock { state in
             state.isComplete = true
@@ -40,8 +40,8 @@ package final class SharedZone: Sendable {
         }
     }
 
-    /// Calls `resume` once: with true when the zone is complete, with false when too many wait already or the function
-    /// returned is called.
+    /// Calls `resume` exactly once: with true when the zone has synced, or with false if too many queries are waiting.
+    /// Returns a function that cancels the wait, in which case `resume` gets false.
     func wait(_ resume: @escaping @Sendable (Bool) -> Void) -> @Sendable () -> Void {
         enum Place { case now(Bool), at(Int) }
         let place: Place = state.withLock { state in

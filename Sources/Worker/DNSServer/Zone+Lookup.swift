@@ -2,8 +2,8 @@
 import NetDNS
 
 extension Zone {
-    /// The records of a name; empty for a name that only has others below it, nil when it does not exist. Service
-    /// records are made only for questions that want them: a service may have thousands of endpoints.
+    /// Returns the records of a name: nil if the name does not exist, and an empty list if it only has names below it.
+    /// SRV records are built only if `type` asks for them, because a Service may have thousands of endpoints.
     func lookup(_ labels: [String], for type: UInt16) -> [DNSData]? {
         switch labels.last {
         case nil: return [soa] + (nameserver.map { [.ns($0)] } ?? [])
@@ -28,7 +28,7 @@ extension Zone {
         guard labels.count > 1 else { return exists(namespace: namespace) ? [] : nil }
         guard let service = services["\(namespace)/\(labels[labels.count - 2])"] else { return nil }
         if let external = service.externalName {
-            // An alias to an IP address would lead nowhere.
+            // Ignore an `externalName` that is an IP address, because a CNAME must point to a name.
             guard labels.count == 2, HostAddress(external) == nil else { return nil }
             return DNSName(external).map { [.cname($0)] }
         }
@@ -40,8 +40,8 @@ extension Zone {
         }
     }
 
-    /// Addresses and service records of the ports that are wanted. A headless service without a ready endpoint has no
-    /// name.
+    /// Returns the Service's address and SRV records for the ports that `isWanted` accepts. Returns nil (NXDOMAIN) if
+    /// there are none, as for a headless Service without ready endpoints.
     private func records(
         of service: ServiceRecord, _ type: UInt16, where isWanted: (PortRecord) -> Bool
     ) -> [DNSData]? {
@@ -61,7 +61,7 @@ extension Zone {
             targets = wanted.map { (base, $0.port) }
         }
         guard [DNSType.srv, DNSType.any].contains(type) else { return addresses.isEmpty ? nil : Self.unique(addresses) }
-        // Clients spread over targets by weight: equal shares of 100.
+        // Give all targets the same SRV weight, an equal share of 100.
         let weight = UInt16(clamping: max(1, 100 / max(1, targets.count)))
         let records = targets.compactMap { target in
             DNSName(labels: target.labels).map {
@@ -71,7 +71,7 @@ extension Zone {
         return addresses.isEmpty ? nil : Self.unique(addresses + records)
     }
 
-    /// A placeholder for an endpoint or Service without ports, which a query without a port still finds.
+    /// A placeholder port, with which a query that names no port matches an endpoint or Service that has none.
     private static let noPort = PortRecord(name: "", proto: "", port: 0)
 
     private func endpointRecords(_ name: String, of service: ServiceRecord) -> [DNSData]? {
@@ -79,7 +79,8 @@ extension Zone {
         return found.isEmpty ? nil : Self.unique(found.map { Self.data($0.endpoint.address) })
     }
 
-    /// Whether a name such as `_tcp.web.default.svc` exists, which it does if names below it do.
+    /// Whether a name such as `_tcp.web.default.svc` exists, that is, whether the Service has a named port of that
+    /// protocol.
     private func hasPorts(_ label: String, _ service: ServiceRecord) -> Bool {
         let ports = service.isHeadless ? endpoints(of: service).flatMap(\.ports) : service.ports
         return ports.contains { !$0.name.isEmpty && "_\($0.proto)" == label }

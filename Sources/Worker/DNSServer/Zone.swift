@@ -1,12 +1,12 @@
-// The cluster's DNS zone: it takes Services and endpoints, and answers queries. It follows the Kubernetes DNS
-// specification 1.1.0, and CoreDNS where that leaves a choice. It never answers for names outside the zone and its
-// reverse addresses. No I/O.
+// The cluster's DNS zone, which is built from Services and EndpointSlices and answers queries. It follows the
+// Kubernetes DNS specification 1.1.0, and CoreDNS where the specification leaves a choice. It answers only for names in
+// the zone and for reverse lookups of its addresses. No I/O.
 import NetDNS
 
 /// The zone's answer to a question.
 package enum ZoneAnswer: Hashable, Sendable {
     case answer(DNSResponse)
-    /// These aliases lead to a name outside the zone: its records belong to the answer.
+    /// The CNAME records lead to a name outside the zone, whose records the caller must resolve and append.
     case alias([DNSRecord], to: DNSName)
     /// The name is outside the zone: the server forwards the question.
     case notInZone
@@ -98,7 +98,7 @@ package struct Zone: Sendable {
         }
     }
 
-    /// A service's endpoints that are ready, or published although they are not, with the ports of their slice.
+    /// Returns a Service's ready endpoints (all, with `publishNotReadyAddresses`), each with the ports of its slice.
     func endpoints(of service: ServiceRecord) -> [(endpoint: EndpointRecord, ports: [PortRecord])] {
         (slices[service.key] ?? [:]).sorted { $0.key < $1.key }.flatMap { slice in
             slice.value.endpoints.filter { $0.isReady || service.publishesNotReady }.map { ($0, slice.value.ports) }
@@ -112,7 +112,7 @@ package struct Zone: Sendable {
         question.name.labels(below: origin) != nil || Self.reverseAddress(question.name) != nil
     }
 
-    /// Answers a question about the zone. `pick` orders equal answers (round robin).
+    /// Answers a question. The records are rotated by `pick`, for round-robin load balancing.
     package func answer(_ question: DNSQuestion, rotateBy pick: Int = 0) -> ZoneAnswer {
         if let address = Self.reverseAddress(question.name) { return reverse(question, address) }
         guard question.name.labels(below: origin) != nil else { return .notInZone }
@@ -142,7 +142,7 @@ package struct Zone: Sendable {
         DNSRecord(name: name, secondsToLive: Self.secondsToLive, data: data)
     }
 
-    /// The addresses of the names in service records: the client's next question.
+    /// Returns the address records of SRV and NS targets for the additional section, which saves the client a query.
     private func targets(of records: [DNSData]) -> [DNSRecord] {
         var seen: Set<DNSName> = []
         return records.flatMap { data -> [DNSRecord] in
@@ -171,8 +171,8 @@ package struct Zone: Sendable {
         return HostAddress(bytes: (0..<16).map { digits[2 * $0] << 4 | digits[2 * $0 + 1] })
     }
 
-    /// A service's address has the service's name. An endpoint's has its hostname; without one, the names that headless
-    /// services gave it.
+    /// Answers a reverse lookup. A cluster IP maps to its Service's name. An endpoint's address maps to its hostname
+    /// or, if it has none, to its generated names in headless Services.
     private func reverse(_ question: DNSQuestion, _ address: HostAddress) -> ZoneAnswer {
         let names: [[String]]
         if let key = serviceOfAddress[address]?.min(), let service = services[key] {
