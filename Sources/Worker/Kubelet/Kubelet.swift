@@ -46,7 +46,7 @@ package final class Kubelet: Sendable {
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
         admitPod: @escaping @Sendable (NetworkedPod) async throws -> Void = { _ in }
     ) throws(PKIError) {
-        // On its own connection: the stream lives as long as the kubelet.
+        // Use a separate connection for runtime events, because their stream stays open as long as the kubelet runs.
         let connection = RuntimeClient.connect(endpoint: configuration.runtimeEndpoint, group: group)
         self.events = events ?? RuntimeEvents(channel: connection.channel, logger: logger)
         self.configuration = configuration
@@ -131,7 +131,7 @@ package final class Kubelet: Sendable {
             }
             group.addTask { [loop, events] in await events.run { loop.look() } }
             group.addTask(executorPreference: urgent) { await self.keepLease() }
-            // The loop ends on `stop` or with this task; then everything else does.
+            // The loop ends when `stop` is called or the task is cancelled. All other components then stop too.
             await loop.run()
             group.cancelAll()
         }
@@ -157,6 +157,6 @@ package final class Kubelet: Sendable {
     /// Ends `run`; containers keep running.
     package func stop() { loop.stop() }
 
-    /// See `TokenSource.drop`.
+    /// Drops cached service account tokens that the key `keyID` did not sign. Returns whether there were any.
     package func dropTokens(ofOthersThan keyID: String) -> Bool { executor.tokens.drop(ofOthersThan: keyID) }
 }

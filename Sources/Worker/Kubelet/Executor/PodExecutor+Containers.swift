@@ -71,7 +71,7 @@ extension PodExecutor {
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await canRecurse(spec.json, context.pod))
-        // Host volumes may be on an unresponsive network file system.
+        // Use a separate thread, because a host volume may be on an unresponsive network file system.
         var mounts = try await PatientThread.run("mount", "the volumes of \(spec.name)") {
             try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
         }
@@ -83,7 +83,7 @@ extension PodExecutor {
                 attempt: attempt, image: image, imageName: spec.image, environment: environment, mounts: mounts,
                 targetID: target), node)
         topology.apply(to: &config.resources, context.spec.uid, spec.name)
-        // Where the kernel was started without the memory controller, runc would refuse the container.
+        // Drop settings whose cgroup file does not exist, as without the memory controller. runc would fail on them.
         for file in [SwapSettings.file, ContainerSettings.wholeEndFile] where !cgroups.has(file, group(of: context)) {
             config.resources.files[file] = nil
         }
@@ -106,11 +106,11 @@ extension PodExecutor {
             "\(version.name) \(version.version) cannot give the container its devices (CDI)\(remedy)")
     }
 
-    /// The image of the container's last attempt; nil when there is none.
+    /// Returns the image reference of the container's last attempt, or nil if there is none.
     private func lastImage(_ name: String, _ context: PodContext) async -> String? {
         guard let id = context.containerIDs[name] else { return nil }
         let reference = await seen(id, context.sandbox?.id ?? "")?.status.imageReference
-        // cri-dockerd writes `docker-pullable://` before the image's digest.
+        // Strip the prefix `docker-pullable://`, which cri-dockerd adds.
         return reference.flatMap { $0.split(separator: "://").last.map(String.init) }
     }
 
@@ -130,14 +130,14 @@ extension PodExecutor {
         return texts
     }
 
-    /// Asks the runtime only for containers that have such mounts.
+    /// Whether the runtime supports recursive read-only mounts. Returns false without asking if the container has none.
     private func canRecurse(_ container: JSON, _ pod: JSON) async throws -> Bool {
         let wishes = (container["volumeMounts"]?.elements ?? []).compactMap { $0["recursiveReadOnly"]?.string }
         guard wishes.contains(where: { $0 != "Disabled" }) else { return false }
         return try await runtime.abilities().of(try await handler(of: pod)).mountsReadOnlyRecursively
     }
 
-    /// Prepares this container's image volumes. The runtime mounts them where it can.
+    /// Pulls the images for this container's image volumes. The kubelet mounts them itself if the runtime cannot.
     private func imageVolumes(
         _ spec: ContainerSpec, _ sandbox: SandboxConfig, _ context: PodContext
     ) async throws -> [String: ReadyVolume] {
@@ -206,8 +206,8 @@ extension PodExecutor {
         _ spec: ContainerSpec, _ config: ContainerConfig, _ sandboxID: String, _ sandbox: SandboxConfig,
         _ context: PodContext
     ) async -> PodOutcome {
-        // A start that the runtime has begun runs to its end, even if the pod is deleted meanwhile: an interrupted
-        // start leaves a record behind that cannot be removed.
+        // Run the start in a separate task, so that it completes even if the pod is deleted meanwhile. An interrupted
+        // start leaves a container in the runtime that cannot be removed.
         let start = Task { await self.start(spec, config, sandboxID, sandbox, context) }
         let id: String
         switch await start.value {
@@ -228,7 +228,8 @@ extension PodExecutor {
         return .containerStarted(name: spec.name, seen)
     }
 
-    /// The folder for the logs of a pod, or of one of its containers. Pods may write beside it (`hostPath: /var/log`).
+    /// Creates the log directory of a pod, or of one of its containers. Symbolic links are refused, because a pod with
+    /// `hostPath: /var/log` could plant them.
     func makeLogFolder(_ pod: String, _ container: String = "") throws(FileError) {
         let all = Files.parent(of: pod)
         try Files.makeDirectory(all)
@@ -238,7 +239,7 @@ extension PodExecutor {
 
     private struct StartFailure: Error { var outcome: PodOutcome }
 
-    /// Creates and starts; the container's id.
+    /// Creates and starts the container, and returns its ID.
     private func start(
         _ spec: ContainerSpec, _ config: ContainerConfig, _ sandboxID: String, _ sandbox: SandboxConfig,
         _ context: PodContext
@@ -293,7 +294,7 @@ extension PodExecutor {
         }
     }
 
-    /// The newest status of a container; nil when the runtime does not say.
+    /// Fetches a container's current status from the runtime. Returns nil on any error.
     func seen(_ id: String, _ sandboxID: String) async -> SeenContainer? {
         do throws(RuntimeError) { return try await observer.status(id, sandboxID: sandboxID) } catch {
             logger.debug("no status of a container", metadata: ["id": "\(id)", "error": "\(error)"])
@@ -319,7 +320,7 @@ extension PodExecutor {
         return .containerKilled(name: name, id: id, await seen(id, context.sandbox?.id ?? ""))
     }
 
-    /// The preStop hook, for as long as the grace period lasts.
+    /// Runs the container's preStop hook, if it has one, for at most the grace period.
     func callHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome {
         guard graceSeconds > 0, let spec = context.spec.containers.first(where: { $0.name == name }),
             let hook = spec.json["lifecycle", "preStop"].flatMap(ProbeAction.init)
@@ -350,7 +351,7 @@ extension PodExecutor {
         }
     }
 
-    /// The result of `body`, or a message when it takes longer.
+    /// Returns the result of `body`, or a timeout message if it takes longer than `seconds`.
     private func within(seconds: Int64, _ body: @escaping @Sendable () async -> String?) async -> String? {
         await withTaskGroup(of: String??.self) { group in
             group.addTask { .some(await body()) }
@@ -366,7 +367,7 @@ extension PodExecutor {
 
     // MARK: hooks and probes
 
-    /// Runs a hook; nil when it succeeded.
+    /// Runs a lifecycle hook. Returns its error message, or nil if it succeeded.
     private func run(_ hook: ProbeAction, _ spec: ContainerSpec, _ id: String, _ context: PodContext) async -> String? {
         let ip = context.ips.first ?? configuration.nodeIPs.first ?? "127.0.0.1"
         let result = await prober.run(hook, container: spec.json, id: id, ip: ip, timeoutSeconds: 0)

@@ -1,6 +1,5 @@
-// Cleans up after pods and containers: runtime records, volumes, logs and cgroups. The API is told that a pod has ended
-// once none of its processes is alive. Anything that the runtime or the kernel cannot release yet is retried
-// afterwards.
+// Cleans up after pods and containers: sandboxes, volumes, logs and cgroups. A pod can be deleted from the API once its
+// processes, volumes and logs are gone. Sandboxes and cgroups that cannot be removed yet are retried afterwards.
 import API
 import CRI
 import Logging

@@ -9,14 +9,14 @@ import Pods
 import System
 
 extension PodExecutor {
-    /// The cgroup paths of the pod: those of its current sandbox, or of the next one.
+    /// Returns the cgroup layout for a pod: that of `sandbox`, or the current one if the pod has no sandbox yet.
     func groups(of sandbox: Sandbox?) -> PodGroups {
         sandbox.map(groups.places) ?? groups.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
     }
 
     func group(of context: PodContext) -> String { groups(of: context.sandbox).path(of: context.pod) }
 
-    /// Makes the pod's group with its limits.
+    /// Creates the pod's cgroup with its limits.
     func makeGroup(_ context: PodContext, _ places: PodGroups) async throws {
         guard configuration.makesPodCgroups else { return }
         var limits = Resources.pod(context.pod, hugePages: node.hugePages)
@@ -26,15 +26,15 @@ extension PodExecutor {
         note(try await cgroups.wait(group) { [limits] in try $0.make(group, limits) }, context)
     }
 
-    /// The cgroup paths for a new sandbox. Recreates the pod's cgroup if it was removed, or its path has changed, since
-    /// the pod was prepared.
+    /// Returns the cgroup layout for a new sandbox. Recreates the pod's cgroup if it was removed, or if its path has
+    /// changed since the pod was prepared.
     func placesOfNewSandbox(_ context: PodContext) async throws -> PodGroups {
         let places = try await groups.current()
         if !cgroups.exists(places.path(of: context.pod)) { try await makeGroup(context, places) }
         return places
     }
 
-    /// Removes the pod's group, whoever made it.
+    /// Removes the pod's cgroup from every path that it could have, under any cgroup driver and QoS class.
     func removeGroups(uid: String) async throws {
         guard configuration.makesPodCgroups else { return }
         for driver in GroupDriver.allCases {
@@ -46,7 +46,7 @@ extension PodExecutor {
         }
     }
 
-    /// Removes the top cgroups of another cgroup driver once its last pod is gone.
+    /// Removes the `kubepods` hierarchy of a previously used cgroup driver once its last pod is gone.
     func removeOldGroups() async {
         guard configuration.makesPodCgroups, let known = groups.known else { return }
         for driver in GroupDriver.allCases where driver != known.driver {

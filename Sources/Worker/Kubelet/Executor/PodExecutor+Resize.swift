@@ -1,5 +1,6 @@
-// Resizes a running pod in place. The pod's cgroup limit is lifted meanwhile, so that the kernel refuses no step.
-// Containers that shrink go first, so that the sum never exceeds the allocated resources.
+// Resizes a running pod in place. The limits of the pod's cgroup are lifted during the resize, so that the kernel
+// rejects no intermediate step. Containers that shrink are updated first, so that their sum never exceeds the
+// allocation.
 import API
 import CRI
 import Logging
@@ -62,7 +63,7 @@ extension PodExecutor {
         note(try await cgroups.wait(group) { try $0.limit(group, resources) }, context)
     }
 
-    /// The limits of the pod's group; a missing one becomes -1, which removes an old limit.
+    /// Returns the limits for the pod's cgroup. An absent limit becomes -1, so that an earlier limit is removed.
     private func whole(_ pod: JSON) -> ContainerResources {
         var resources = Resources.pod(pod, hugePages: node.hugePages)
         if resources.cpuQuota == 0 || topology.cpus?.hasOwn(pod.uid) == true { resources.cpuQuota = -1 }

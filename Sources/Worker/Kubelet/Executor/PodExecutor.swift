@@ -12,13 +12,13 @@ import System
 
 package final class PodExecutor: Sendable {
     let configuration: KubeletConfiguration
-    /// The settings without the machine's DNS resolvers.
+    /// The node's settings without `hostDNS`. Use `nodeNow` where DNS matters.
     let node: NodeSettings
     let runtime: any ContainerRuntime
     let client: any ObjectClient
     let observer: RuntimeObserver
     package let volumes: PodVolumes
-    /// CSI drivers, and their volumes.
+    /// The registered CSI drivers. `driverVolumes` manages their volumes.
     package let drivers: DriverRegistry
     package let driverVolumes: DriverVolumes
     package let records: PodRecords
@@ -26,7 +26,7 @@ package final class PodExecutor: Sendable {
     package let devices: DevicePlugins
     /// Assigns exclusive CPUs, memory and devices to containers.
     package let topology: NodeTopology
-    /// Devices of ResourceClaims.
+    /// Prepares and releases the devices of ResourceClaims.
     package let claims: PodClaims
     let objects: ObjectCache
     let services: ServiceSource
@@ -46,8 +46,9 @@ package final class PodExecutor: Sendable {
     let times = KubeletTimes()
     let logger: Logger
     let machine: MachineFacts
-    /// Returns once the network's rules for a pod hold.
+    /// Waits until the pod's NetworkPolicies are enforced.
     let admitPod: @Sendable (NetworkedPod) async throws -> Void
+    /// The metadata and spec of this node's Node object, as last read.
     private let registered = Mutex<JSON?>(nil)
     private let readyVolumes = Mutex<[String: [String: ReadyVolume]]>([:])
     let qualityGroups: QualityGroups
@@ -139,7 +140,8 @@ package final class PodExecutor: Sendable {
         return node
     }
 
-    /// The settings with the machine's present DNS resolvers, which may change with its network.
+    /// The node's settings with the current content of resolv.conf. If that lists only a local stub resolver, which
+    /// pods cannot reach, the resolver's upstream servers are used.
     var nodeNow: NodeSettings {
         var node = node
         do throws(FileError) {
@@ -166,7 +168,7 @@ package final class PodExecutor: Sendable {
         return room
     }
 
-    /// Runs one action to its end.
+    /// Performs one action and returns its outcome.
     package func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         let begin = StepBegin()
         let outcome = await perform(action, context)
@@ -228,13 +230,13 @@ package final class PodExecutor: Sendable {
         return facts
     }
 
-    /// Takes the Node as the API has it.
+    /// Caches the Node's metadata and spec for `placementRefusal`.
     package func note(node: JSON) {
         registered.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
     }
 
-    /// Why a new pod may not run on this node. The cached Node's labels may be stale, so a pod is rejected only after a
-    /// fresh read.
+    /// Checks a new pod's node affinity and tolerations against the Node, and returns the reason to reject it, if any.
+    /// The cached Node may be stale, so it is read again before a pod is rejected.
     private func placementRefusal(_ context: PodContext) async -> PodRefusal? {
         guard context.sandbox == nil, context.pod["status", "startTime"] == nil,
             let known = registered.withLock({ $0 }), let refusal = PodAdmission.placement(context.pod, known)
@@ -252,7 +254,7 @@ package final class PodExecutor: Sendable {
     private func prepare(_ context: PodContext) async -> PodOutcome {
         if let refusal = await placementRefusal(context) { return .refused(refusal) }
         do {
-            // It waits for the disk.
+            // Write on a separate thread, because syncing the file blocks.
             try await PatientThread.run("note", context.spec.fullName) { [records] in
                 try records.write(context.spec.uid, PodAllocation(context.pod))
             }
@@ -310,7 +312,8 @@ package final class PodExecutor: Sendable {
             var settings = nodeNow
             settings.groups = try await placesOfNewSandbox(context)
             var config = SandboxSettings.sandbox(context.pod, attempt: attempt, settings)
-            // A pod that asks for a user namespace of its own must not run in the node's.
+            // Fail if no ID range is available, because a pod with `hostUsers: false` must never run without a user
+            // namespace.
             if context.pod["spec", "hostUsers"]?.bool == false {
                 config.security.namespaces.users = try users.give(
                     context.spec.uid, handler: handler, try await runtime.abilities())
@@ -333,7 +336,8 @@ package final class PodExecutor: Sendable {
         }
     }
 
-    /// The runtime passes these annotations to a CNI plugin, which Tern's network has only if an operator added it.
+    /// Records a warning if the pod has a bandwidth annotation but the CNI configuration lacks the `bandwidth` plugin.
+    /// Tern's configuration has that plugin only if an operator has added it.
     private func warnOfBandwidth(_ context: PodContext) throws {
         let keys = ["kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth"]
         guard let key = keys.first(where: { context.pod.annotations[$0] != nil }), let file = configuration.networkFile,
@@ -343,8 +347,8 @@ package final class PodExecutor: Sendable {
         tell(context, nil, true, "BandwidthNotLimited", message)
     }
 
-    /// Starts a sandbox. Only the default handler's result says anything about the node's cgroup driver, since other
-    /// handlers may use another.
+    /// Starts a sandbox and reports the result to the cgroup driver detection. Only the default handler's results are
+    /// reported, because other handlers may use a different driver.
     private func run(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
         do throws(RuntimeError) {
             let id = try await runtime.runSandbox(config, handler: handler)

@@ -1,6 +1,6 @@
-// Writes a pod's status as a merge patch of the changes. The patch includes the pod's uid, so it never reaches a later
-// pod of the same name. It also includes the resourceVersion, because it replaces all conditions and other controllers
-// own some of them.
+// Writes a pod's status as a merge patch. The patch includes the pod's UID, so that it never applies to a later pod of
+// the same name. It also includes the resourceVersion, because it replaces the whole list of conditions, some of which
+// belong to other controllers.
 import API
 import Pods
 
@@ -17,7 +17,7 @@ package struct PodStatusWriter: Sendable {
         var body = status
         for key in known.object?.keys ?? [] where status[key] == nil { body[key] = .null }
         patch["status"] = body
-        // Another client may have added a condition that this kubelet has not seen yet.
+        // Make the write conditional, because another client may have added a condition that the kubelet has not seen.
         if !pod.resourceVersion.isEmpty { patch["metadata", "resourceVersion"] = .string(pod.resourceVersion) }
         let written: JSON
         do throws(StatusError) {

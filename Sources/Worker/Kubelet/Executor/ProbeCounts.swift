@@ -1,5 +1,5 @@
-// How often the probes of each container succeeded and failed, for `/metrics/probes`. Keeps the pods that were probed
-// last, up to a limit, so that pods that are gone cost no memory forever.
+// Counts the results of each container's probes for `/metrics/probes`. To bound its memory, it keeps only the most
+// recently probed pods.
 import NetHTTP
 import Pods
 import Synchronization

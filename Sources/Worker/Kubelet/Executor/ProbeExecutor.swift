@@ -1,6 +1,6 @@
-// Runs one try of a probe or of a lifecycle hook: a command in the container, an HTTP GET, a TCP connection, a gRPC
-// health check or a sleep. `ProbeState` combines the results of several tries. As in Kubernetes, certificates are not
-// verified. A probe must end within its time limit; a hook has none.
+// Runs one attempt of a probe or a lifecycle hook: a command in the container, an HTTP GET, a TCP connection, a gRPC
+// health check or a sleep. `ProbeState` combines the results of several attempts. As in Kubernetes, certificates are
+// not verified. Probes have a timeout, whereas hooks do not.
 import API
 import CRI
 import Glibc
@@ -13,7 +13,7 @@ import Pods
 import Protobuf
 import System
 
-/// The result of one try.
+/// The result of one attempt.
 package struct ProbeResult: Sendable, Equatable {
     package enum Verdict: Sendable {
         case success
@@ -105,8 +105,8 @@ package struct ProbeExecutor: Sendable {
         }
     }
 
-    /// The status decides, however long the body is. Redirects are followed on the same host; one that leads to another
-    /// host counts as an answer.
+    /// Runs an HTTP probe. Only the status code decides the result. Redirects to the same host are followed; a redirect
+    /// to another host counts as a success with a warning.
     private func get(
         _ endpoint: HTTPEndpoint, _ path: String, _ headers: [EnvironmentVariable], _ seconds: Int64
     ) async -> ProbeResult {
@@ -143,7 +143,8 @@ package struct ProbeExecutor: Sendable {
         return .failure("Get \"\(path)\": stopped after \(Self.redirectsMax) redirects")
     }
 
-    /// The beginning of the body. It is read so that a small answer is not cut off while the server writes it.
+    /// Reads and returns the start of the body. Reading it avoids closing the connection while the server is still
+    /// writing a small response.
     private static func finish(_ body: HTTPBodyStream, until: Nanoseconds) async -> String {
         let timer = Task {
             do { try await Task.sleep(for: .nanoseconds(max(0, until &- Clock.steady()))) } catch { return }
@@ -157,7 +158,7 @@ package struct ProbeExecutor: Sendable {
         do throws(HTTPClientError) {
             while text.count < messageBytesMax, let chunk = try await body.next() { text += chunk.readableBytesView }
         } catch {
-            // The status has arrived; the body may stay incomplete.
+            // Ignore errors in the body, because the status code has already arrived.
             return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
         }
         return String(decoding: text.prefix(messageBytesMax), as: UTF8.self)
@@ -219,7 +220,7 @@ package struct ProbeExecutor: Sendable {
 
 extension HTTPClientError {
     var isTimeout: Bool { if case .timeout = self { true } else { false } }
-    /// The cause in the words of Go's network library, which Kubernetes shows in events.
+    /// The cause as Go's network library words it, so that events read as they do in Kubernetes.
     var reason: String {
         switch self {
         case .connect(_, errno: ECONNREFUSED): "connect: connection refused"

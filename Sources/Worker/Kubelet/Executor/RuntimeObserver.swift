@@ -82,7 +82,7 @@ final class RuntimeObserver: Sendable {
     /// Marks a container as changed, so that the next poll fetches its status.
     func forget(_ id: String) { cache.withLock { $0.containers[id] = nil } }
 
-    /// One container's status, with the message that it left behind.
+    /// Fetches one container's status, including its termination message.
     func status(_ id: String, sandboxID: String) async throws(RuntimeError) -> SeenContainer {
         var status = try await runtime.containerStatus(id)
         status.runtime = try await runtimeName()
@@ -91,7 +91,8 @@ final class RuntimeObserver: Sendable {
     }
 }
 
-/// The termination message of a container: its file, else the end of its log where the pod wants that.
+/// Reads termination messages: from the container's message file or, with `FallbackToLogsOnError`, from the end of its
+/// log.
 struct TerminationMessages: Sendable {
     static let bytesMax = 4096
     static let logBytesMax = 2048

@@ -8,7 +8,7 @@ import Synchronization
 import System
 import Tracing
 
-/// The beginning of a step, by both clocks.
+/// The start time of a step, on the wall clock and on the monotonic clock.
 package struct StepBegin: Sendable {
     let wall = Clock.now()
     let steady = Clock.steady()
@@ -31,10 +31,10 @@ package final class StepLog: Sendable {
     }
     private struct State {
         var steps: [String: [Step]] = [:]
-        /// The status that was reported last.
+        /// The phase and readiness that were last reported, by pod UID.
         var reported: [String: String] = [:]
         var uids: [String] = []
-        /// The place of the oldest pod when all places are taken.
+        /// The index of the oldest pod in `uids`, which is used as a ring buffer once it is full.
         var next = 0
     }
     private let state = Mutex(State())
@@ -48,14 +48,14 @@ package final class StepLog: Sendable {
         self.tracer = tracer
     }
 
-    /// The API named the pod: the first step, unless the pod is known.
+    /// Records the arrival of a pod from the API as its first step. Does nothing for a pod that already has steps.
     package func meet(_ pod: JSON) {
         guard state.withLock({ $0.steps[pod.uid] == nil }) else { return }
         let isNew = ["", "Pending"].contains(pod["status", "phase"]?.string ?? "")
         note("kubelet", isNew ? "\(nodeName) received the pod" : "\(nodeName) found the pod running", pod, StepBegin())
     }
 
-    /// A step that ends now.
+    /// Records a step that began at `begin` and ends now.
     package func note(_ part: String, _ text: String, _ pod: JSON, _ begin: StepBegin, isFailure: Bool = false) {
         let step = Step(
             part: part, text: String(text.prefix(Self.textMax)), at: begin.wall,
@@ -77,7 +77,7 @@ package final class StepLog: Sendable {
         state.next = (state.next + 1) % podsMax
     }
 
-    /// A status reached the API. Counts as a step when phase or readiness changed.
+    /// Records a successful status write as a step if the pod's phase or readiness has changed.
     func report(_ status: JSON, _ pod: JSON, _ begin: StepBegin) {
         let isReady =
             status["conditions"]?.elements.contains { $0["type"] == "Ready" && $0["status"] == "True" } ?? false
@@ -87,13 +87,14 @@ package final class StepLog: Sendable {
             return (state.reported[pod.uid], state.steps[pod.uid]?.first)
         }
         if before != text { note("status", text, pod, begin) }
-        // A pod that ran when this kubelet began was started before.
+        // Measure the start duration only from Pending. A pod that was already running was started by an earlier
+        // kubelet.
         if text.hasPrefix("Running"), before?.hasPrefix("Pending") == true, let first {
             times?.started(after: Clock.now() - first.at)
         }
     }
 
-    /// The answer to `/steps/UID`: times in seconds; nil if no steps of such a pod are known.
+    /// Returns the response for `/steps/UID`, with times in seconds, or nil if the pod is unknown.
     package func tree(_ uid: String) -> JSON? {
         guard let steps = state.withLock({ $0.steps[uid] }) else { return nil }
         func seconds(_ time: Nanoseconds) -> JSON { .double(Double(time / 1000) / 1e6) }
@@ -126,7 +127,7 @@ package final class StepLog: Sendable {
     }
 }
 
-/// Steps that are one action each. Images and containers have several steps in one action, which note themselves.
+/// Records the outcomes of actions as steps. A successful container start records its several steps itself.
 extension StepLog {
     func note(_ outcome: PodOutcome, _ context: PodContext, _ begin: StepBegin) {
         let pod = context.pod

@@ -30,7 +30,8 @@ package final class UserNamespaces: Sendable {
 
     private func path(_ uid: String) -> String { "\(podsDirectory)/\(uid)/\(Self.fileName)" }
 
-    /// A range for the pod, kept on disk. `handler`: the runtime's, which must support user namespaces.
+    /// Allocates an ID range for the pod and saves it to disk. Throws if the runtime handler does not support user
+    /// namespaces.
     package func give(_ uid: String, handler: String, _ abilities: RuntimeAbilities) throws -> UserRange {
         guard abilities.of(handler).hasUserNamespaces else {
             let part = handler.isEmpty ? "runtime" : "RuntimeClass handler \"\(handler)\""
@@ -55,7 +56,7 @@ package final class UserNamespaces: Sendable {
     /// The range that the pod has; nil without one.
     package func range(of uid: String) -> UserRange? { state.withLock { $0.ranges.range(of: uid) } }
 
-    /// The pod's processes and files are gone.
+    /// Frees the pod's range. Call it only when the pod's processes and files are gone.
     package func release(_ uid: String) {
         state.withLock { state in
             state.ranges.release(uid)

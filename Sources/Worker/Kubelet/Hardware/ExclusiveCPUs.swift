@@ -62,7 +62,7 @@ package final class ExclusiveCPUs: Sendable {
 
     package func hasOwn(_ uid: String) -> Bool { ledger.withLock { $0.grants[uid] != nil } }
 
-    /// Frees the CPUs of all pods but these.
+    /// Frees the CPUs of all pods whose UIDs are not in `pods`.
     package func keep(_ pods: Set<String>) {
         let isFreed = ledger.withLock { ledger in
             let before = ledger.grants.count
@@ -77,11 +77,11 @@ package final class ExclusiveCPUs: Sendable {
         }
     }
 
-    /// Sets the CPUs of a container that is about to be made.
+    /// Sets the cpuset of a container that is about to be created.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         let (own, shared) = ledger.withLock { ($0.of(uid, container), $0.shared) }
         resources.processors = (own ?? shared).text
-        // With a CPU quota, the kernel would throttle a container that fully uses its exclusive CPUs.
+        // Remove the CPU quota, which would throttle a container that fully uses its exclusive CPUs.
         if own != nil { resources.cpuQuota = 0 }
     }
 
@@ -106,7 +106,7 @@ package final class ExclusiveCPUs: Sendable {
             && grants[container.labels[PodLabels.podUID] ?? ""]?[container.name] == nil
         {
             do throws(RuntimeError) { try await runtime.updateResources(container.id, resources) } catch {
-                // It may have ended meanwhile.
+                // Only log the error, because the container may have exited meanwhile.
                 logger.info(
                     "a container keeps its processors", metadata: ["id": "\(container.id)", "error": "\(error)"])
             }

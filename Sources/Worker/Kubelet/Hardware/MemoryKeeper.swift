@@ -33,19 +33,19 @@ package final class MemoryKeeper: Sendable {
         }
     }
 
-    /// Gives the pod's containers their memory; those that have some keep it.
+    /// Assigns memory to the pod's containers. Existing assignments are left unchanged.
     package func give(_ spec: PodSpec, near hints: [String: TopologyHint]) throws {
         try state.withLock { ledger in
             var next = ledger
             for container in spec.takers { try next.give(container, of: spec, near: hints[container.name]) }
             guard next.grants != ledger.grants else { return }
-            // Saved to disk first, or the memory could be allocated twice after a restart.
+            // Save to disk first, or the memory could be assigned twice after a restart.
             try write(next)
             ledger = next
         }
     }
 
-    /// Frees the memory of all pods but these.
+    /// Frees the memory of all pods whose UIDs are not in `pods`.
     package func keep(_ pods: Set<String>) {
         state.withLock { ledger in
             let before = ledger.grants.count
@@ -57,7 +57,7 @@ package final class MemoryKeeper: Sendable {
         }
     }
 
-    /// Binds a container that is about to be made to its nodes.
+    /// Pins a container that is about to be created to its NUMA nodes.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         if let nodes = state.withLock({ $0.of(uid, container) }) { resources.memoryNodes = nodes.text }
     }
@@ -76,7 +76,7 @@ package final class MemoryKeeper: Sendable {
 }
 
 extension MemoryGrant {
-    /// One block for each resource, with Kubernetes' names.
+    /// The grant in the format of the Kubernetes state file, with one block per resource.
     fileprivate var blocks: [JSON] {
         amounts.sorted { $0.key < $1.key }.map { resource, bytes in
             [

@@ -30,13 +30,13 @@ package final class NodeTopology: Sendable {
         }
     }
 
-    /// Frees the CPUs and memory of all pods except these.
+    /// Frees the CPUs and memory of all pods whose UIDs are not in `pods`.
     package func keep(_ pods: Set<String>) {
         cpus?.keep(pods)
         memory?.keep(pods)
     }
 
-    /// Sets the CPUs and the nodes of a container that is about to be made.
+    /// Sets the CPUs and NUMA nodes of a container that is about to be created.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         cpus?.apply(to: &resources, uid, container)
         memory?.apply(to: &resources, uid, container)
@@ -69,7 +69,7 @@ package final class NodeTopology: Sendable {
         } catch let error as DeviceShortage {
             throw PodRefusalError(PodRefusal(reason: Self.reason, message: error.message))
         } catch let error as GRPCStatus {
-            // A plugin's own refusal.
+            // A device plugin's `Allocate` call failed.
             let message = "Allocate failed due to \(error), which is unexpected"
             throw PodRefusalError(PodRefusal(reason: Self.reason, message: message))
         }

@@ -36,7 +36,7 @@ package final class PodClaims: Sendable {
         self.logger = logger
     }
 
-    /// Reads the notes of a previous kubelet process. The pods of one that cannot be read have their claim prepared
+    /// Loads the claim records that a previous kubelet process saved. If a record is unreadable, its claim is prepared
     /// again.
     package func restore() throws {
         for path in try ClaimRecord.notes(in: directory) {
@@ -51,23 +51,24 @@ package final class PodClaims: Sendable {
 
     // MARK: preparation
 
-    /// Returns when the pod's containers can have their devices.
+    /// Prepares the devices of all the pod's claims.
     func prepare(_ pod: JSON) async throws {
         var claims: [ClaimRecord] = []
         for name in try Self.names(pod).map(\.claim) {
             if let known = record(pod.namespace, name), known.pods.contains(pod.uid), known.isPrepared { continue }
             claims.append(try await check(name, pod))
         }
-        // No driver is called before all are known to be there: a pod that cannot start is removed without them.
+        // Check that all drivers are registered before calling any. Otherwise removing a pod that never started would
+        // need the drivers to undo a partial preparation.
         for driver in Set(claims.flatMap(\.drivers)) { try drivers.check(driver) }
         for claim in claims {
-            // This runs outside the claim's lock, or claims that share a device would deadlock.
+            // Wait outside the claim's lock, or claims that share a device would deadlock.
             await awaitReleases(before: claim)
             try await turns.pass(claim.uid) { try await self.prepare(claim, for: pod.uid) }
         }
     }
 
-    /// The pod's entries and their claims.
+    /// Resolves each entry of `spec.resourceClaims` to the name of its ResourceClaim.
     private static func names(_ pod: JSON) throws(VolumeError) -> [(entry: String, claim: String)] {
         let made = pod["status", "resourceClaimStatuses"]?.elements ?? []
         var names: [(entry: String, claim: String)] = []
@@ -88,6 +89,7 @@ package final class PodClaims: Sendable {
         state.withLock { $0.records.values.first { $0.name == name && $0.namespace == namespace } }
     }
 
+    /// Fetches a claim and verifies that the pod may use it.
     private func check(_ name: String, _ pod: JSON) async throws -> ClaimRecord {
         let claim: JSON
         do throws(StatusError) {
@@ -123,7 +125,8 @@ package final class PodClaims: Sendable {
         }
     }
 
-    /// A device is released before it is prepared for another claim. The driver may still be busy with other claims.
+    /// Waits for running releases of other claims that share a device with `claim`, so that the device is released
+    /// before it is prepared again.
     private func awaitReleases(before claim: ClaimRecord) async {
         let releases = state.withLock { state in
             state.releases.filter { uid, _ in
@@ -138,7 +141,7 @@ package final class PodClaims: Sendable {
         state.withLock { $0.records[record.uid] = record }
     }
 
-    /// The names by which the runtime gives a container its devices.
+    /// Returns the CDI names of the claimed devices that the container uses.
     func devices(_ container: JSON, of pod: JSON) throws(VolumeError) -> [String] {
         let wanted = container["resources", "claims"]?.elements ?? []
         if wanted.isEmpty { return [] }
@@ -173,7 +176,7 @@ package final class PodClaims: Sendable {
 
     package var areUsed: Bool { state.withLock { !$0.records.isEmpty } }
 
-    /// Releases the claims of all pods but these, in the background.
+    /// Starts releasing, in the background, the claims of all pods whose UIDs are not in `pods`.
     package func keep(_ pods: Set<String>) {
         let now = Clock.steady()
         state.withLock { state in
@@ -189,7 +192,7 @@ package final class PodClaims: Sendable {
         state.withLock { $0.releases[record.uid] = nil }
     }
 
-    /// Logs a reason once: a driver may be away for days.
+    /// Records a failed release. Only a new error is logged as a warning, because a driver may be down for days.
     private func complain(_ record: ClaimRecord, _ problem: String) {
         let retryAt = Clock.steady() &+ Self.retryAfter
         let isNew = state.withLock { $0.problems.updateValue((problem, retryAt), forKey: record.uid)?.text != problem }
@@ -198,7 +201,7 @@ package final class PodClaims: Sendable {
             metadata: ["claim": "\(record.namespace)/\(record.name)", "error": "\(problem)"])
     }
 
-    /// Returns when a pod uses no claim here any more.
+    /// Removes the pod from all its claims, and unprepares those that no other pod uses.
     func release(pod: String) async throws {
         for uid in state.withLock({ $0.records.values.filter { $0.pods.contains(pod) }.map(\.uid) }) {
             try await release(uid, of: [pod])

@@ -32,10 +32,10 @@ package final class CredentialPlugins: Sendable {
         self.logger = logger
     }
 
-    /// The credentials that plugins have for an image, registry by registry. A plugin that fails gives none: the pull
-    /// shows whether they were needed.
+    /// Calls the plugins that match the image, and returns each one's credentials as a map by registry. A failing
+    /// plugin is skipped, because the pull may not need its credentials.
     package func servers(for name: String) async -> [JSON] {
-        // As in Kubernetes: `nginx:1` is `docker.io/library/nginx`, so that a plugin finds the registry in every name.
+        // Pass the fully qualified repository, as Kubernetes does: `nginx:1` becomes `docker.io/library/nginx`.
         let image = ImageName.repository(name)
         var found: [JSON] = []
         for plugin in plugins where plugin.patterns.contains(where: { RegistryKeyring.matches($0, image) }) {

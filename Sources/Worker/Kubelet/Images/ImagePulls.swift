@@ -6,7 +6,7 @@ import Pods
 import Synchronization
 import System
 
-/// The end of a pull that succeeded.
+/// The result of a successful pull.
 struct PulledImage: Sendable {
     /// The image's reference as the runtime reports it.
     var reference: String
@@ -19,7 +19,8 @@ struct PulledImage: Sendable {
 final class ImagePulls: Sendable {
     typealias Outcome = Result<PulledImage, RuntimeError>
     private typealias Pull = Task<Outcome, Never>
-    /// Pulls are shared only by pods that bring the same credentials: an image that one may have, another may not.
+    /// Identifies a shared pull. It includes the credentials, so that no pod gets an image through another pod's
+    /// access.
     private struct Key: Hashable {
         var image: String
         var logins: [RegistryLogin]

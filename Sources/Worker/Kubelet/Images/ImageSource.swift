@@ -20,7 +20,7 @@ package final class ImageSource: Sendable {
 
     private static let nodeConfigurationBytesMax = 1 << 20
     private static let leavingPause: Duration = .milliseconds(50)
-    /// Errors of runtimes that have a reason of their own, and Kubernetes' messages for them.
+    /// The runtime errors that have their own waiting reason, with Kubernetes' message for each.
     private static let causes = [
         ("RegistryUnavailable", "the registry is unavailable"),
         ("SignatureValidationFailed", "the signature validation failed")
@@ -28,10 +28,10 @@ package final class ImageSource: Sendable {
 
     private let runtime: any ContainerRuntime
     private let objects: ObjectCache
-    /// A record is read before it is changed: one change at a time.
+    /// The records of pulled images. The lock makes each read-modify-write atomic.
     private let pulled: Mutex<PulledImages>
     private let logger: Logger
-    /// Credentials of the node itself (`config.json`), used after those of a pod.
+    /// The path of the node's own `config.json`, whose credentials are tried after the pod's.
     private let nodeConfiguration: String?
     private let plugins: CredentialPlugins
     private let pulls: ImagePulls
@@ -51,8 +51,8 @@ package final class ImageSource: Sendable {
         pulls = ImagePulls(runtime: runtime, pullsMax: pullsMax)
     }
 
-    /// The image of a container, pulled if need be. It stays on the node until `user` calls `release`. `earlier`: the
-    /// image of the container's last attempt, as the runtime names it.
+    /// Returns a container's image, pulling it if necessary. The image is protected from garbage collection until
+    /// `release` is called for `user`. `earlier` returns the image reference of the container's last attempt.
     package func ensure(
         _ container: JSON, _ pod: JSON, for user: String, sandbox: SandboxConfig,
         earlier: @Sendable () async -> String? = { nil }, tell: Tell
@@ -83,7 +83,7 @@ package final class ImageSource: Sendable {
         return try await pull(name, pod, sandbox, tell)
     }
 
-    /// Waits while the image is being removed.
+    /// Protects the image from garbage collection, first waiting for a removal in progress to finish.
     private func take(_ name: String, for user: String) async throws(ImageError) {
         let reference = ImageName.reference(name)
         while !uses.withLock({ $0.take(reference, for: user) }) {
@@ -93,7 +93,7 @@ package final class ImageSource: Sendable {
         }
     }
 
-    /// The containers of `user` are made, or were given up.
+    /// Ends the protection of the images of `user`, once its container has been created or its start has failed.
     package func release(_ user: String) { uses.withLock { $0.release(user) } }
 
     private func inspect(_ name: String, _ tell: Tell) async throws(ImageError) -> Image? {
@@ -137,7 +137,8 @@ package final class ImageSource: Sendable {
         }
     }
 
-    /// Runs a pull and remembers its image. When the image cannot be read, the next kubelet takes over the pull.
+    /// Runs a pull and records which pods may use the image. If the image cannot be inspected afterwards, the pull
+    /// stays marked as in progress, and the next kubelet process completes the record.
     private func recorded(
         _ name: String, _ pull: @Sendable () async -> ImagePulls.Outcome
     ) async -> ImagePulls.Outcome {
@@ -160,7 +161,8 @@ package final class ImageSource: Sendable {
         return outcome
     }
 
-    /// The IDs of all images. If the runtime does not respond, every image counts as preloaded, and none is removed.
+    /// Returns the IDs of all images on the node. If the runtime does not respond, every image counts as already
+    /// present, so the pulled one is treated as preloaded and never garbage-collected.
     private func presentImages() async -> KnownImages {
         do throws(RuntimeError) { return .these(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
     }
@@ -171,7 +173,7 @@ package final class ImageSource: Sendable {
         func contains(_ id: String) -> Bool { if case .these(let ids) = self { ids.contains(id) } else { true } }
     }
 
-    /// The reason and the message of `state.waiting`.
+    /// Converts a pull error to the reason and message for `state.waiting`.
     private static func describe(_ error: RuntimeError, _ name: String) -> (reason: String, message: String) {
         for (cause, words) in causes where error.message.hasPrefix(cause) {
             return (cause, "image pull failed for \(name) because \(words)\(error.message.dropFirst(cause.count))")
@@ -186,7 +188,7 @@ package final class ImageSource: Sendable {
         return "\(millis / 1000).\(fraction)s"
     }
 
-    /// The pod's pull secrets in their order, then the node's own file and plugins.
+    /// Collects the credentials for a pull: the pod's pull secrets in order, the node's `config.json`, and the plugins.
     private func keyring(_ pod: JSON, _ image: String) async -> RegistryKeyring {
         var keyring = RegistryKeyring()
         for reference in pod["spec", "imagePullSecrets"]?.elements ?? [] {
@@ -197,7 +199,7 @@ package final class ImageSource: Sendable {
                         secret: secret.bytes, of: PullSecret(namespace: pod.namespace, name: name, uid: secret.uid))
                 }
             } catch {
-                // Treated like a missing secret: the pull will show whether it was needed.
+                // Treat it like a missing Secret. The pull will show whether it was needed.
                 logger.info("a pull secret is not read", metadata: ["secret": "\(name)", "error": "\(error)"])
             }
         }
@@ -248,6 +250,7 @@ extension ImageSource {
         return access.admits(repository, await keyring(pod, name).logins(for: name))
     }
 
+    /// Records that `login` grants access to the image. A preloaded image gets no record, so it stays open to all pods.
     private func remember(_ id: String, _ name: String, _ login: RegistryLogin?, isNew: Bool) {
         note("a pulled image is not remembered") { records throws(FileError) in
             let known = try records.access(id)
@@ -273,7 +276,7 @@ extension ImageSource {
         }
     }
 
-    /// This kubelet pulled the image, so that it may remove it.
+    /// Whether this kubelet pulled the image. Only such images may be garbage-collected.
     package func wasPulledHere(_ id: String) -> Bool { pulled.withLock { $0.contains(id) } }
 
     /// Scans for removable images. `body` gets a function that removes one, unless a container has started to need it.

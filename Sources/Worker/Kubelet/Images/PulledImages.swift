@@ -23,7 +23,8 @@ package struct PulledImages: Sendable {
 
     package func add(_ id: String, _ access: ImageAccess = .open) throws(FileError) {
         try Files.makeDirectory(directory, isDurable: true)
-        // An empty file, as a power cut could leave, would make the image available to every pod.
+        // Write durably: a power failure could otherwise leave an empty file, which means that every pod may use the
+        // image.
         try Files.write(access.json.serialized(), to: path(id), mode: 0o600, isDurable: true)
     }
 
@@ -63,7 +64,7 @@ package struct PulledImages: Sendable {
         try Files.remove(note)
     }
 
-    /// Pulls that a previous kubelet process began and did not see the end of.
+    /// Returns the pulls that a previous kubelet process began but did not finish, each with its record's path.
     package func interrupted() throws(FileError) -> [(note: String, name: String)] {
         guard Files.isDirectory(begun) else { return [] }
         var found: [(note: String, name: String)] = []

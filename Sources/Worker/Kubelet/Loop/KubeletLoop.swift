@@ -16,15 +16,19 @@ package final class KubeletLoop: Sendable {
 
     enum Message: Sendable {
         case news(PodNews)
-        /// An object that a volume shows.
+        /// A ConfigMap or Secret that a volume projects has changed.
         case changed(ObjectName)
+        /// A poll of the runtime has returned. `epochs` are the pods' epochs from before the poll.
         case seen([String: PodSeen], epochs: [String: UInt64])
         case lookFailed(String)
         case outcome(uid: String, PodAction, PodOutcome)
         case statusWritten(uid: String, JSON?, version: Int64)
         case mirror(name: String, MirrorOutcome)
+        /// The timer for the next decision has fired.
         case wake
+        /// Requests a poll of the runtime.
         case look
+        /// Runs a closure on the loop's state.
         case ask(@Sendable (inout NodePods) -> Void)
         case evict(uid: String, PodLife.Verdict)
         case pressures([String])
@@ -38,9 +42,9 @@ package final class KubeletLoop: Sendable {
     private let relistEvery: Nanoseconds
     private let mailbox: AsyncStream<Message>
     private let post: AsyncStream<Message>.Continuation
-    /// Figures for the metrics, kept up to date by the loop.
+    /// The counts for the metrics, which the loop keeps up to date.
     private let figures = Mutex(KubeletFigures())
-    /// When the runtime last showed all pods.
+    /// The time of the last successful poll of the runtime.
     private let seenAt = Mutex<Nanoseconds?>(nil)
 
     private let isEnding = Atomic<Bool>(false)
@@ -61,7 +65,7 @@ package final class KubeletLoop: Sendable {
         (mailbox, post) = AsyncStream.makeStream(of: Message.self, bufferingPolicy: .bufferingOldest(Self.mailboxMax))
     }
 
-    /// When the runtime last showed all pods; nil before the first time.
+    /// The time of the last successful poll of the runtime; nil before the first.
     package var lookedAt: Nanoseconds? { seenAt.withLock { $0 } }
 
     package var counts: KubeletFigures { figures.withLock { $0 } }
@@ -69,7 +73,7 @@ package final class KubeletLoop: Sendable {
     package func tell(_ news: PodNews) { post.yield(.news(news)) }
     /// Polls the runtime now instead of at the next second.
     package func look() { post.yield(.look) }
-    /// Ends a pod that exceeds its limits, or because the node runs short of a resource.
+    /// Evicts a pod, for example because it exceeds its limits or the node is short of a resource.
     package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
     /// Sets the node's pressure conditions, under which new pods are rejected.
     package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
@@ -79,16 +83,17 @@ package final class KubeletLoop: Sendable {
         isEnding.store(isShuttingDown, ordering: .relaxed)
         post.yield(.shutdown(isShuttingDown))
     }
-    /// The machine shuts down.
+    /// Whether the machine is shutting down.
     package var isShuttingDown: Bool { isEnding.load(ordering: .relaxed) }
 
-    /// Reads the state between two messages.
+    /// Runs `question` on the loop's state between two messages. Returns nil if the loop has ended.
     package func ask<Answer: Sendable>(_ question: @escaping @Sendable (borrowing NodePods) -> Answer) async -> Answer?
     {
         await change { question($0) }
     }
 
-    /// Changes the state between two messages; nil when the loop has ended. A full mailbox only delays it.
+    /// Runs `body` on the loop's state between two messages, and returns its result, or nil if the loop has ended. If
+    /// the mailbox is full, it waits.
     func change<Answer: Sendable>(_ body: @escaping @Sendable (inout NodePods) -> Answer) async -> Answer? {
         while true {
             let (answer, isFull): (Answer?, Bool) = await withCheckedContinuation { continuation in
@@ -106,9 +111,11 @@ package final class KubeletLoop: Sendable {
     /// The loop's own state between messages.
     private struct State {
         var pods: NodePods
+        /// The running container starts, by `uid/name`, so that they can be cancelled.
         var starts: [String: Task<Void, Never>] = [:]
         var timer: Task<Void, Never>?
         var timerAt: Nanoseconds = .max
+        /// Whether a poll of the runtime is in progress. `lookAgain` requests another poll right after it.
         var isLooking = false
         var lookAgain = false
         var lookedAt: Nanoseconds = 0
@@ -147,7 +154,8 @@ package final class KubeletLoop: Sendable {
         }
     }
 
-    /// An unreadable file loses only its own record.
+    /// Restores the state that a previous kubelet process saved, and returns the pods' allocations. If one kind of
+    /// state cannot be read, the others are still restored.
     private func rememberedAllocations() -> [String: PodAllocation] {
         @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {
@@ -233,6 +241,7 @@ package final class KubeletLoop: Sendable {
         }
     }
 
+    /// Starts a poll of the runtime (a PLEG relist in Kubernetes), or queues one if a poll is in progress.
     private func look(_ now: Nanoseconds, _ state: inout State) {
         if state.isLooking {
             state.lookAgain = true
@@ -253,6 +262,7 @@ package final class KubeletLoop: Sendable {
         }
     }
 
+    /// Lets `NodePods` decide, and starts the resulting actions and API writes.
     private func decide(_ now: Nanoseconds, _ state: inout State) {
         let decision = state.pods.decide(now: now)
         for (context, action) in decision.actions {
@@ -272,7 +282,8 @@ package final class KubeletLoop: Sendable {
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 
-    /// Waits until all pods that run are known: until then the existing host ports stay.
+    /// Reports the host ports if they have changed. Nothing is reported until all running pods are known, so that a
+    /// restarted kubelet does not remove their rules.
     private func tellHostPorts(_ state: inout State) {
         guard lookedAt != nil, state.pods.knowsWhatRuns else { return }
         let ports = state.pods.hostPorts
@@ -330,7 +341,7 @@ package final class KubeletLoop: Sendable {
                 await post.deliver(.statusWritten(uid: pod.uid, status, version: version))
                 steps.report(status, pod, begin)
             } catch {
-                // A pod that is gone has no status any more; the watch will say so.
+                // Treat the write as done, because the pod no longer exists. The watch will report its deletion.
                 if error.isNotFound { return await post.deliver(.statusWritten(uid: pod.uid, status, version: 0)) }
                 logger.debug(
                     "a pod's status is not written",
@@ -353,7 +364,7 @@ extension KubeletLoop.Message {
 }
 
 extension AsyncStream.Continuation where Element: Sendable {
-    /// Waits while the buffer is full: the loop counts on an answer to everything that it starts.
+    /// Enqueues the element, waiting while the buffer is full. The loop relies on getting the result of every task.
     fileprivate func deliver(_ element: Element) async {
         while case .dropped = yield(element) { await pause() }
     }

@@ -4,7 +4,7 @@ import CRI
 import NetHTTP
 import Pods
 
-/// The loop's counts.
+/// The counts that the kubelet's loop collects for the metrics.
 package struct KubeletFigures: Sendable, Equatable {
     var runningPods = 0
     package var containers: [ContainerState: Int] = [:]
@@ -17,7 +17,7 @@ package struct KubeletFigures: Sendable, Equatable {
         var reason: String
     }
 
-    /// Counts the containers that one status shows as ended and the one before it does not.
+    /// Counts the containers that are terminated in the status `new` but were not in `old`.
     mutating func countTerminations(from old: JSON, to new: JSON) {
         for (field, kind) in [
             ("containerStatuses", "container"), ("initContainerStatuses", "init_container"),

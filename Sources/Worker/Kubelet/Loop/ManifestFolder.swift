@@ -8,7 +8,7 @@ import Pods
 import System
 
 package struct ManifestFolder: Sendable {
-    /// Further files are left out.
+    /// The maximum number of manifests. Files beyond it are ignored.
     package static let filesMax = 256
 
     private let path: String
@@ -44,9 +44,9 @@ package struct ManifestFolder: Sendable {
         }
     }
 
-    /// Returns the uids of the pods that were reported last.
+    /// Processes one scan, and reports the pods if their UIDs differ from `told`. Returns the new value for `told`.
     private func take(_ files: [ManifestFile], _ shelf: inout ManifestShelf, _ told: [String]?) -> [String]? {
-        // Made only when a file is new or changed.
+        // Build the schema table only if a file is new or has changed.
         var schema: SchemaTable?
         let now = Clock.now()
         let outcome = shelf.take(files) { file, bytes in
@@ -69,7 +69,7 @@ package struct ManifestFolder: Sendable {
         return pods.map(\.uid)
     }
 
-    /// Every file of the folder, ordered by name.
+    /// Reads the files of the directory, or the single file at `path`.
     package static func look(_ path: String) throws(FileError) -> [ManifestFile] {
         guard let status = Files.status(path) else {
             guard access(path, F_OK) != 0, errno == ENOENT || errno == ENOTDIR else { throw FileError("stat", path) }

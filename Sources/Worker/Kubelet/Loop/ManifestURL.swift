@@ -16,7 +16,7 @@ package struct ManifestURL: Sendable {
     private let logger: Logger
     private let report: @Sendable ([JSON]) -> Void
 
-    /// An `https` server needs a certificate of a CA that the machine trusts.
+    /// For an `https` URL, the server's certificate must come from a CA that the machine trusts.
     package init(
         url: String, nodeName: String, every: Duration = .seconds(20), group: any EventLoopGroup, logger: Logger,
         report: @escaping @Sendable ([JSON]) -> Void

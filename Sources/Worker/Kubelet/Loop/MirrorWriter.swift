@@ -18,7 +18,7 @@ struct MirrorWriter: Sendable {
                     .pods, namespace: namespace, name: name, DeleteOptions(gracePeriodSeconds: 0, uid: uid))
                 return .gone
             } catch {
-                // With another uid the name belongs to a newer pod.
+                // A conflict means that the name now belongs to a pod with another UID, so this mirror is gone.
                 return error.isNotFound || error.code == 409 ? .gone : failed(error, "\(namespace)/\(name)")
             }
         }
@@ -48,7 +48,7 @@ struct MirrorWriter: Sendable {
     }
 
     private func failed(_ error: StatusError, _ pod: String) -> MirrorOutcome {
-        // Not found: the node or the namespace may still come.
+        // `NotFound` is not a rejection, because the Node or the namespace may still be created.
         let isRefused = !error.isTransient && !error.isNotFound
         logger.log(
             level: isRefused ? .warning : .info, "a mirror pod is not written",

@@ -5,7 +5,7 @@ import API
 import Logging
 import Pods
 
-/// News about this node's pods.
+/// An update about this node's pods, from the API or from a manifest source.
 package enum PodNews: Sendable {
     case all([JSON])
     case changed(JSON)
@@ -34,7 +34,7 @@ package struct PodSource: Sendable {
         }
     }
 
-    /// The pod, or nil if it only represents one of Tern's built-in components.
+    /// Filters out the pod objects that only represent Tern's built-in components and must not be run.
     @Sendable private static func own(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
 
     /// Runs until the task is cancelled.

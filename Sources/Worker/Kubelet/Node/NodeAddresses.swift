@@ -1,12 +1,13 @@
-// The addresses in a node's status. The kubelet knows InternalIP and Hostname; cloud controllers and administrators add
-// others, which stay. No I/O.
+// Computes the addresses in a Node's status. The kubelet sets `InternalIP` and `Hostname`, and keeps addresses of other
+// types that cloud controllers or administrators have added. No I/O.
 import API
 import NodeHost
 
 enum NodeAddresses {
     private static let ownTypes = ["InternalIP", "Hostname"]
 
-    /// The addresses to report where `old` are there. `areOfCloud`: a cloud controller has set them.
+    /// Returns the addresses to report, given the Node's current ones (`old`). If a cloud controller manages them
+    /// (`areOfCloud`), they are left unchanged.
     static func merged(_ configuration: KubeletConfiguration, _ old: [JSON], areOfCloud: Bool) -> [JSON] {
         if areOfCloud, !old.isEmpty { return old }
         func isOwn(_ address: JSON) -> Bool { ownTypes.contains(address["type"]?.string ?? "") }

@@ -10,7 +10,8 @@ import Synchronization
 import System
 
 package final class NodeAgent: Sendable {
-    /// How long a ready node stays ready while a kubelet that was started again has not seen its runtime.
+    /// For up to this long after a restart, the kubelet leaves a Ready node's status alone while it waits for the
+    /// runtime.
     private static let startMax: Nanoseconds = .seconds(10)
     /// The interval between events about another machine that acts as this node.
     private static let twinEvery: Nanoseconds = .seconds(3600)
@@ -34,7 +35,7 @@ package final class NodeAgent: Sendable {
         var reportedAt: Nanoseconds = -.seconds(86_400)
         var wasReady: Bool?
         var nodeUID = ""
-        /// The Node has what this kubelet wanted to add to it at its start.
+        /// Whether the one-time update at startup, which adds the configured labels, has been applied to the Node.
         var isCompleted = false
         var runtimeVersion: RuntimeVersion?
         var abilities = RuntimeAbilities()
@@ -70,7 +71,7 @@ package final class NodeAgent: Sendable {
         self.onPodCIDRs = onPodCIDRs
     }
 
-    /// Empty until the node is registered.
+    /// The Node's UID; empty until the node is registered.
     package var nodeUID: String { state.withLock { $0.nodeUID } }
 
     // MARK: status
@@ -118,7 +119,7 @@ package final class NodeAgent: Sendable {
         return problem ?? configuration.networkProblem().map { "pod network not ready: \($0)" }
     }
 
-    /// A runtime that answers otherwise may fail here: the driver stays as it was.
+    /// Refreshes the runtime's cgroup driver. If that call fails, the driver stays as it was.
     private func lookAtGroups() async {
         do throws(RuntimeError) { try await groups.look() } catch {
             logger.debug("the runtime does not tell its cgroup driver", metadata: ["error": "\(error)"])
@@ -134,7 +135,8 @@ package final class NodeAgent: Sendable {
             onNode(node)
             tellTwin(node, now)
             noteCIDRs(node)
-            // The node's pods keep running, and an unready node would remove them from their Services.
+            // Do not report NotReady just because the kubelet has restarted. That would remove running pods from
+            // Services.
             if isStarting(now), NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
@@ -148,7 +150,8 @@ package final class NodeAgent: Sendable {
             tellReadiness(problem == nil, now)
             return .written
         } catch  where error.isConflict {
-            // Others write taints and the pod CIDR concurrently; the next read will have them.
+            // A conflict is expected, because controllers write taints and the pod CIDR. The next attempt rereads the
+            // Node.
             logger.debug("the node changed meanwhile", metadata: ["error": "\(error)"])
             return .missed
         } catch {
@@ -157,6 +160,7 @@ package final class NodeAgent: Sendable {
         }
     }
 
+    /// Whether the kubelet has just started and does not know the runtime's health yet.
     private func isStarting(_ now: Nanoseconds) -> Bool {
         state.withLock { now &- $0.startedAt < Self.startMax && !$0.health.isKnown(lookedAt: lookedAt()) }
     }
@@ -179,7 +183,7 @@ package final class NodeAgent: Sendable {
         let boot = node["status", "nodeInfo", "bootID"]?.string ?? ""
         guard !boot.isEmpty, !facts.bootID.isEmpty, boot != facts.bootID else { return }
         let isNews = state.withLock { state in
-            // Before the first report the status is that of the last start.
+            // Ignore the boot ID until the first report, because it may be this machine's own from before a reboot.
             guard state.wasReady != nil, state.twinToldAt.map({ now &- $0 >= Self.twinEvery }) ?? true else {
                 return false
             }
@@ -201,6 +205,7 @@ package final class NodeAgent: Sendable {
             resourceVersion: "")
     }
 
+    /// Returns the Node, after registering it or adding missing labels and annotations if necessary.
     private func registered() async throws(StatusError) -> JSON {
         let name = configuration.nodeName
         var node: JSON
@@ -222,7 +227,8 @@ package final class NodeAgent: Sendable {
         return node
     }
 
-    /// The Node's labels take precedence over the flags, because an administrator may have changed them.
+    /// Logs the configured labels that have a different value on the Node. The Node's value is kept, because an
+    /// administrator may have changed it.
     private func tellOtherLabels(_ node: JSON) {
         for (key, value) in configuration.labels.sorted(by: { $0.key < $1.key }) where node.labels[key] != value {
             let command = "kubectl label node \(configuration.nodeName) --overwrite \(key)=\(value)"

@@ -6,18 +6,18 @@ import NodeHost
 import Pods
 import System
 
-/// Used by one task.
+/// Renews the Lease in a loop. Only one task may use it.
 package struct NodeLease {
     package typealias Sleep = @Sendable (Nanoseconds) async throws -> Void
     private static let namespace = "kube-node-lease"
     private static let retryFirst: Nanoseconds = .second / 5
     let configuration: KubeletConfiguration
-    /// Its requests end before the next renewal is due.
+    /// A client whose requests time out before the next renewal is due.
     let client: any ObjectClient
-    /// Throws when the task is cancelled.
+    /// Sleeps for the given time. Throws when the task is cancelled.
     let sleep: Sleep
     let logger: Logger
-    /// The lease as last written; nil: it must be read or created.
+    /// The Lease as last written; nil before the first successful write.
     private var lease: JSON?
 
     package init(
@@ -29,7 +29,7 @@ package struct NodeLease {
         self.logger = logger
     }
 
-    /// Renews the lease until the task is cancelled. `nodeUID`: empty while the node is not registered.
+    /// Renews the Lease until the task is cancelled. `nodeUID` returns an empty string until the node is registered.
     package mutating func keep(nodeUID: @Sendable () -> String) async {
         var retry = Self.retryFirst
         while !Task.isCancelled {
@@ -53,7 +53,8 @@ package struct NodeLease {
         do throws(StatusError) {
             lease = try await write(lease ?? fresh, owner)
         } catch  where error.code == 409 || error.isNotFound {
-            // The lease existed already, the answer to an earlier write was lost, or it was deleted with its Node.
+            // Reread the Lease and retry. It already existed, an earlier response was lost, or it was deleted with its
+            // Node.
             lease = try await write(try await stored() ?? fresh, owner)
         }
     }
@@ -67,7 +68,8 @@ package struct NodeLease {
         }
     }
 
-    /// `nodeUID` changes when the Node is deleted and registered again. With the old one, the lease would be garbage.
+    /// Creates or updates the Lease. The owner reference is set each time, because a re-registered Node has a new UID,
+    /// and the garbage collector would delete a Lease with the old one.
     private func write(_ known: JSON, _ nodeUID: String) async throws(StatusError) -> JSON {
         let name = configuration.nodeName
         var lease = known

@@ -1,10 +1,10 @@
-// The Node object, computed from the machine's facts and state. Pure; texts are upstream's.
+// Builds the Node object and its status from the machine's facts and state. Messages match Kubernetes'. No I/O.
 import API
 import CRI
 import NodeHost
 import Pods
 
-/// Everything that a report of the node is made of.
+/// The inputs for one update of the Node's status.
 package struct NodeReport: Sendable {
     package var facts = MachineFacts()
     package var runtime = RuntimeVersion()
@@ -12,13 +12,13 @@ package struct NodeReport: Sendable {
     package var images: [Image] = []
     /// Why the node is not ready; nil when it is.
     package var problem: String?
-    /// `MemoryPressure`, `DiskPressure`, `PIDPressure`: those that are true.
+    /// The pressure conditions that are true: `MemoryPressure`, `DiskPressure` or `PIDPressure`.
     package var pressures: [String] = []
     /// The devices that plugins offer.
     package var devices: [String: DeviceCount] = [:]
-    /// Attached volumes that pods of the node have.
+    /// The attached volumes that this node's pods use.
     package var volumesInUse: [String] = []
-    /// A cloud controller has taken over the node's addresses.
+    /// Whether a cloud controller manages the node's addresses.
     package var hasCloudAddresses = false
     package init() {}
 }
@@ -40,8 +40,9 @@ package enum NodeObject {
         ]
     }
 
-    /// The members that a Node lacks, as a merge patch; nil: nothing. Others may have changed its labels and
-    /// its provider's id: they stay. `isFirst`: this kubelet has just started.
+    /// Returns a merge patch with the labels, annotations and provider ID that the Node lacks, or nil if it lacks none.
+    /// An existing provider ID is kept. Configured labels are added only at startup (`isFirst`), and never overwrite
+    /// existing values.
     package static func additions(
         to node: JSON, _ configuration: KubeletConfiguration, _ facts: MachineFacts, isFirst: Bool
     ) -> JSON? {
@@ -56,11 +57,11 @@ package enum NodeObject {
         if let id = configuration.cloud.providerID.nonEmpty, (node["spec", "providerID"]?.string ?? "").isEmpty {
             patch["spec", "providerID"] = .string(id)
         }
-        // `nil` alone would be the JSON value.
+        // Write `.none`, because a plain `nil` would be taken as the JSON value null.
         return patch == [:] ? .none : .some(patch)
     }
 
-    /// The object to be created, without status.
+    /// Builds the Node to register, without a status.
     package static func new(_ configuration: KubeletConfiguration, _ facts: MachineFacts) -> JSON {
         var node: JSON = [
             "apiVersion": "v1", "kind": "Node",
@@ -81,7 +82,7 @@ package enum NodeObject {
         return node
     }
 
-    /// The whole status; heartbeats say `now`, transitions keep their time while nothing changes.
+    /// Builds the complete status. Heartbeat times are set to `now`; unchanged conditions keep their transition times.
     package static func status(
         _ report: NodeReport, _ configuration: KubeletConfiguration, old: JSON, now: Nanoseconds
     )
@@ -111,7 +112,7 @@ package enum NodeObject {
                 ]
             })
         status["features"] = ["supplementalGroupsPolicy": .bool(report.abilities.hasStrictGroups)]
-        // The other half of `AttachedVolume`, which is not ours to change.
+        // Keep `volumesAttached`, which belongs to the attach/detach controller.
         status["volumesAttached"] = old["volumesAttached"]
         if !report.volumesInUse.isEmpty || old["volumesInUse"] != nil {
             status["volumesInUse"] = AttachedVolume.inUseField(report.volumesInUse)
@@ -132,6 +133,7 @@ package enum NodeObject {
         return room
     }
 
+    /// Builds `status.allocatable` if `reserved` is true, and `status.capacity` otherwise.
     private static func capacity(
         _ report: NodeReport, _ configuration: KubeletConfiguration, _ old: JSON, reserved: Bool
     ) -> JSON {
@@ -157,8 +159,8 @@ package enum NodeObject {
         return amounts
     }
 
-    /// The resources in the old status that this kubelet does not manage. Extended resources were added by others and
-    /// are kept, fully allocatable. The rest no longer exist on the machine.
+    /// Returns the values for resources in the old status that the kubelet does not manage. Extended resources were
+    /// added by others, so they are kept and fully allocatable. All others become null, which removes them.
     private static func foreignAmounts(_ known: JSON, _ old: JSON) -> [(String, JSON)] {
         let names = ["capacity", "allocatable"].flatMap { old[$0]?.object?.members.map(\.key) ?? [] }
         return Set(names).subtracting(known.object?.members.map(\.key) ?? []).sorted().map { name in
@@ -233,6 +235,7 @@ package enum NodeObject {
     /// Whether two statuses differ in more than their heartbeats.
     package static func differs(_ left: JSON, _ right: JSON) -> Bool { still(left) != still(right) }
 
+    /// Returns the status without its heartbeat times.
     private static func still(_ status: JSON) -> JSON {
         var result = status
         result["conditions"] = .array(

@@ -5,9 +5,9 @@ import CRI
 import Pods
 
 package struct RuntimeHealth: Sendable {
-    /// Silence of the runtime after which the node is not ready, as in Kubernetes.
+    /// The node becomes NotReady if the runtime has not responded for this long, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
-    /// The same limit for the poll of all pods.
+    /// The node becomes NotReady if no poll of the pods has succeeded for this long (PLEG in Kubernetes).
     static let lookSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
@@ -18,7 +18,7 @@ package struct RuntimeHealth: Sendable {
     /// The conditions that count. Runtimes also report others, for example about deprecated settings.
     private static let required: Set<String> = ["RuntimeReady", "NetworkReady"]
 
-    /// Takes the conditions that the runtime reported, and why it can have no cgroups for pods.
+    /// Records the conditions that the runtime reported. `groupProblem` is set if pod cgroups cannot be created.
     package mutating func answered(
         _ conditions: [RuntimeCondition], groupProblem: String? = nil, now: Nanoseconds
     ) {
@@ -37,7 +37,7 @@ package struct RuntimeHealth: Sendable {
     /// False until the runtime and the poll of all pods have each succeeded once.
     package func isKnown(lookedAt: Nanoseconds?) -> Bool { answeredAt != nil && lookedAt != nil }
 
-    /// Why the node is not ready; nil when it is. `lookedAt`: when all pods were last seen.
+    /// The reason why the node is not ready, or nil if it is. `lookedAt` is the time of the last successful poll.
     package func problem(lookedAt: Nanoseconds?, now: Nanoseconds) -> String? {
         let problems = [runtimeProblem(now), refusal, Self.lookProblem(lookedAt, now)].compactMap(\.self)
         return problems.count > 1 ? "[\(problems.joined(separator: ", "))]" : problems.first

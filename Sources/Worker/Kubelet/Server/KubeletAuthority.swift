@@ -8,7 +8,7 @@ import Pods
 import Synchronization
 import System
 
-/// A caller that proved who it is.
+/// An authenticated user.
 struct KubeletCaller: Sendable, Hashable {
     var name: String
     var groups: [String]

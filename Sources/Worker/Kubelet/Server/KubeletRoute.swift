@@ -75,7 +75,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The subresources of `nodes` of which the caller must be allowed to use one.
+    /// The subresources of `nodes` that grant access. Permission for any one of them is enough.
     package var subresources: [String] {
         switch self {
         case .metrics, .resourceMetrics, .probeMetrics, .cadvisorMetrics, .healthMetrics: ["metrics"]
@@ -89,8 +89,8 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// The verbs that the caller must all be authorized for. A WebSocket begins with GET, so a call that reaches into a
-    /// container needs `create` as well.
+    /// Returns the verbs that the caller needs, all of which must be allowed. Requests that reach into a container also
+    /// need `create`, because a WebSocket upgrade alone would only require `get`.
     package func verbs(_ method: String) -> [String] {
         let verb = Self.verb(method)
         return switch self {
@@ -99,7 +99,7 @@ package enum KubeletRoute: Sendable, Equatable {
         }
     }
 
-    /// Whether the endpoint knows the method; the others take every one.
+    /// Whether the endpoint accepts the HTTP method. Endpoints that are not listed here accept any method.
     package func takes(_ method: String) -> Bool {
         switch self {
         case .run: method == "POST"

@@ -47,7 +47,8 @@ extension KubeletService {
 }
 
 extension ContainerLife {
-    /// The attempt for `--previous`: the last one that is over, before the one that runs.
+    /// The attempt that `--previous` shows: the one before the latest or, if there is none, the latest unless it is
+    /// created or running.
     var previousAttempt: ContainerStatus? {
         isRunning || current?.status.state == .created ? previous?.status : previous?.status ?? current?.status
     }

@@ -32,7 +32,7 @@ extension KubeletService {
         executor.times.set(wanted: wanted, ready: ready)
     }
 
-    /// Runs the health check now, because nothing else may have requested it.
+    /// Serves `/metrics/slis`. It runs the health check first, so that the result is current.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
         let silence = loop.lookedAt.map { Clock.steady() &- $0 } ?? 0
         health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.lookSilenceMax)

@@ -6,10 +6,10 @@ import NetPKI
 import Pods
 
 extension KubeletService {
-    /// The subject of the certificate that masters show to kubelets.
+    /// The common name of the client certificate that masters present to kubelets.
     package static let masterName = "kube-apiserver-kubelet-client"
 
-    /// Joins a master to `address:port` of a pod; refuses everything else.
+    /// Tunnels a master's connection to `target`, which must be the `address:port` of a pod on this node.
     func serveTunnel(_ request: HTTPRequest, _ response: HTTPResponseWriter, _ target: String) async {
         guard Self.isMaster(request) else { return response.plain(403, "only masters may open tunnels\n") }
         guard let (host, port) = splitAuthority(target), let port, port > 0, let address = IPAddress(host),

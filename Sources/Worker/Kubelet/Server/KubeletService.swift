@@ -109,7 +109,7 @@ package final class KubeletService: HTTPService {
         response.json(200, ["kind": "PodList", "apiVersion": "v1", "metadata": [:], "items": .array(list)])
     }
 
-    /// The newest running container of that name; answers with an error and returns nil when there is none.
+    /// Returns the ID of the running container with this name. If there is none, it sends a 404 and returns nil.
     func running(
         _ namespace: String, _ pod: String, _ container: String, _ response: HTTPResponseWriter
     ) async
@@ -185,8 +185,7 @@ package final class KubeletService: HTTPService {
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
         guard let id = await running(namespace, pod, container, response) else { return }
-        // The container's spec decides whether the process has a terminal: with a wrong `tty` of the client the session
-        // would never end.
+        // Take `tty` from the container's spec instead of the request. With a wrong value, the session would never end.
         var options = options(request)
         let found = await life(namespace, pod)?.containers.first { $0.spec.name == container }
         options.tty = found?.spec.json["tty"]?.bool ?? false

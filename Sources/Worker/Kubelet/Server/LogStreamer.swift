@@ -44,13 +44,13 @@ package struct LogStreamer: Sendable {
             return response.plain(error.isMissing ? 404 : 500, "failed to open log file: \(error)")
         }
         response.sendHead(status: 200, headers: [("content-type", "text/plain")])
-        // Without `follow` the log ends where it ended when it was asked for, however fast its container writes.
+        // Without `follow`, stop at the file's current end, even if the container keeps writing.
         let end = options.follow ? Int64.max : size
         var cursor = Cursor(offset: start, end: end, budget: options.limitBytes ?? .max)
         do throws(FileError) {
             try await copy(&cursor, response, flag)
         } catch {
-            // The response has begun, so that only a reset can report the error.
+            // Reset the stream, which is the only way to report an error after the headers have been sent.
             return response.reset()
         }
         response.end()
@@ -59,7 +59,9 @@ package struct LogStreamer: Sendable {
     private struct Cursor {
         var offset: Int64
         let end: Int64
+        /// The number of bytes that may still be sent (`limitBytes`).
         var budget: Int
+        /// The start of an incomplete line from the previous block.
         var rest: [UInt8] = []
         var inode: UInt64 = 0
         var isAtLineStart = true
@@ -71,7 +73,7 @@ package struct LogStreamer: Sendable {
         async throws(FileError)
     {
         while !flag.isClosed && cursor.budget > 0 {
-            // This comes before reading, so that everything that the container wrote before it ended is read.
+            // Check whether the container runs before reading, so that its last output is not missed.
             let goesOn = options.follow ? await isRunning() : false
             let isMore: Bool
             do throws(FileError) {
@@ -90,7 +92,7 @@ package struct LogStreamer: Sendable {
 
     private func pause() async { do { try await Task.sleep(for: Self.pollEvery) } catch { return } }
 
-    /// After a rotation, the file of the same name is a new one and is read from its beginning.
+    /// Resets the cursor if the file has been rotated or truncated, so that the new file is read from its start.
     private func noteRotation(_ file: OpenFile, _ cursor: inout Cursor) {
         guard let found = file.status else { return }
         if cursor.inode != 0 && (found.inode != cursor.inode || found.size < cursor.offset) {
@@ -100,7 +102,7 @@ package struct LogStreamer: Sendable {
         cursor.inode = found.inode
     }
 
-    /// Reads to the present end; true when something was read.
+    /// Sends everything up to the file's current end. Returns whether anything was read.
     private func readAll(
         _ file: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
     )
@@ -122,7 +124,7 @@ package struct LogStreamer: Sendable {
         return isMore
     }
 
-    /// Converts whole lines of the file to the client's format. An incomplete line waits for its rest.
+    /// Converts complete lines to the client's format. An incomplete last line is kept in the cursor for the next call.
     private func translate(_ bytes: ArraySlice<UInt8>, _ cursor: inout Cursor) -> ByteBuffer {
         var out = ByteBuffer()
         var pending = cursor.rest + bytes
@@ -157,7 +159,7 @@ final class ClosedFlag: Sendable {
 }
 
 extension HTTPResponseWriter {
-    /// Returns when the socket takes more, or when the client is gone.
+    /// Waits until the socket can accept more data or the client has disconnected.
     func waitUntilWritable() async {
         guard !isWritable else { return }
         await withCheckedContinuation { continuation in

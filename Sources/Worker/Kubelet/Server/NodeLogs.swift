@@ -1,6 +1,6 @@
-// `/logs/`: the node's own log files, for `kubectl get --raw /api/v1/nodes/NAME/proxy/logs/`. Folders are answered as a
-// page of links. A request cannot reach a file outside the log folder, not even through a symbolic link that a pod has
-// put there.
+// Serves the node's log files at `/logs/`, for `kubectl get --raw /api/v1/nodes/NAME/proxy/logs/`. A directory is
+// returned as a page of links. A request cannot reach a file outside the log directory, not even through a symbolic
+// link that a pod has put there.
 import Glibc
 import NIOCore
 import NetHTTP
@@ -62,7 +62,8 @@ package struct NodeLogs: Sendable {
                 count = read(file.descriptor, $0.baseAddress, Self.blockBytes)
                 return max(0, count)
             }
-            // The status is sent already: only a broken stream tells the client that the file is incomplete.
+            // Reset the stream on a read error. The status has already been sent, so nothing else can signal the
+            // failure.
             if count < 0 { return response.reset() }
             if count == 0 { break }
             response.write(block)

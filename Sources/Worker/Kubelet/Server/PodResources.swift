@@ -13,7 +13,7 @@ import System
 
 package struct PodResources: GRPCService {
     private static let service = "/v1.PodResourcesLister/"
-    /// The method that exporters from before 2020 call. Its response has the same fields with the same numbers.
+    /// The `v1alpha1` method, which older exporters call. Its response is wire-compatible with that of `v1`.
     private static let formerList = "/v1alpha1.PodResourcesLister/List"
     private let executor: PodExecutor
     private let loop: KubeletLoop
@@ -81,7 +81,7 @@ package struct PodResources: GRPCService {
     }
 }
 
-// Messages.
+// Encoding of the protobuf messages.
 extension PodResources {
     private func write(_ life: PodLife, _ writer: inout ProtobufWriter) {
         writer.string(1, life.spec.name)
@@ -108,7 +108,7 @@ extension PodResources {
         }
     }
 
-    /// One device with the NUMA nodes near it.
+    /// Encodes one device and its NUMA nodes.
     private func write(
         _ resource: String, _ id: String, _ ledger: DeviceLedger, _ field: UInt32, _ writer: inout ProtobufWriter
     ) {
@@ -148,7 +148,7 @@ extension PodResources {
         }
     }
 
-    /// All that pods can get, whether they have it or not.
+    /// Encodes the allocatable devices, CPUs and memory, including those that are already assigned.
     private func allocatable() -> [UInt8] {
         var writer = ProtobufWriter()
         let devices = executor.devices.ledger

@@ -17,7 +17,7 @@ final class PortForwardBridge: Sendable {
     /// The number of ports whose connection is still open.
     private let open: Mutex<Int>
 
-    /// Opens the streams; nil when the session is closed already.
+    /// Opens a data stream and an error stream for each port. Returns nil if the session is already closed.
     init?(_ session: SPDYSession, ports: [UInt16]) {
         var pairs: [Pair] = []
         for (i, port) in ports.enumerated() {
@@ -33,7 +33,7 @@ final class PortForwardBridge: Sendable {
         open = Mutex(pairs.count)
     }
 
-    /// Joins the client's socket and carries bytes until every connection has ended.
+    /// Connects the client's WebSocket to the streams, and forwards data until all of them have ended.
     func join(_ channels: ChannelSocket) {
         let (session, pairs, socket) = (session, pairs, channels.socket)
         socket.onClose { _ in session.close() }

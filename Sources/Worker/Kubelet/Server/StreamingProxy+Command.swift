@@ -1,6 +1,6 @@
-// WebSocket to SPDY for exec and attach. Clients speak channels in WebSocket messages (0 stdin, 1 stdout, 2 stderr, 3
-// error, 4 resize; v5 adds 255 = the channel named next is closed); containerd's streaming server speaks SPDY streams,
-// which alone can half-close stdin, so that `echo x | kubectl exec -i` ends.
+// Translates exec and attach sessions from WebSocket to SPDY. Clients use numbered channels: 0 stdin, 1 stdout, 2
+// stderr, 3 error and 4 resize; v5 adds 255, which closes the channel named in the message. The runtime is reached over
+// SPDY, because only that can half-close stdin, which `echo x | kubectl exec -i` needs in order to end.
 import API
 import CRI
 import NIOCore
@@ -33,7 +33,7 @@ final class RemoteCommandBridge: Sendable {
         static let stdin: UInt8 = 0, stdout: UInt8 = 1, stderr: UInt8 = 2, error: UInt8 = 3, resize: UInt8 = 4,
             close: UInt8 = 255
     }
-    /// A Status is small; more than this is cut.
+    /// The limit for the buffered error stream, which carries only a small Status. Further data is dropped.
     private static let statusBytesMax = 64 << 10
 
     private struct State {
@@ -49,7 +49,7 @@ final class RemoteCommandBridge: Sendable {
     private let outputs: [(UInt8, SPDYStream)]
     private let state: Mutex<State>
 
-    /// Opens the streams; nil when the session is closed already.
+    /// Opens the streams that `options` asks for. Returns nil if the session is already closed.
     init?(_ session: SPDYSession, _ options: StreamOptions, _ version: RemoteCommandProtocol) {
         func open(_ type: String, _ isWanted: Bool) -> SPDYStream? {
             isWanted ? session.open([("streamtype", type)]) : nil
@@ -67,10 +67,10 @@ final class RemoteCommandBridge: Sendable {
         state = Mutex(State(open: Set(outputs.map(\.0) + [Channel.error])))
     }
 
-    /// Joins the client's socket and carries bytes until both are done.
+    /// Connects the client's WebSocket to the streams, and forwards data until the session ends.
     func join(_ channels: ChannelSocket) {
         let socket = channels.socket
-        // An empty message tells the client that the session stands.
+        // Send an empty message to tell the client that the session is established.
         channels.send(ByteBuffer(), on: outputs.first?.0 ?? Channel.error)
         socket.onClose { [session] _ in session.close() }
         for (channel, stream) in outputs {
@@ -110,7 +110,8 @@ final class RemoteCommandBridge: Sendable {
 
     // MARK: from the runtime
 
-    /// The command's outcome goes out when every output has ended, so that nothing is lost behind it.
+    /// Records the end of a stream. After the last one it sends the command's result and closes the session, so that no
+    /// output is lost.
     private func ended(_ channel: UInt8, _ channels: ChannelSocket) {
         let status = state.withLock { state -> ByteBuffer? in
             guard state.open.remove(channel) != nil, state.open.isEmpty else { return nil }
@@ -123,7 +124,7 @@ final class RemoteCommandBridge: Sendable {
         session.close()
     }
 
-    /// The first protocol has no Status: nothing for success, the message for a failure.
+    /// Converts a Status for the v1 protocols, which send nothing for a success and only the message for a failure.
     private static func message(of status: ByteBuffer) -> ByteBuffer {
         do throws(JSONError) {
             let tree = try JSON.parse(Array(status.readableBytesView))

@@ -20,7 +20,7 @@ struct StreamingProxy: Sendable {
 
     // MARK: exec and attach
 
-    /// The session at `url`, for a caller that speaks WebSocket (v4, v5) or SPDY.
+    /// Connects a WebSocket or SPDY client to the runtime's exec or attach session at `url`.
     func remoteCommand(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, url: String, _ options: StreamOptions
     ) async {
@@ -36,7 +36,7 @@ struct StreamingProxy: Sendable {
         }
     }
 
-    /// The caller speaks SPDY already: its connection is joined to the runtime's.
+    /// Pipes a SPDY client's connection to the runtime without translation.
     private func passThrough(_ request: HTTPRequest, _ response: HTTPResponseWriter, url: String) async {
         let versions = request.headers["X-Stream-Protocol-Version"].map { ("X-Stream-Protocol-Version", $0) }
         guard let answer = await upgraded(response, url: url, headers: versions), let runtime = answer.connection else {
@@ -96,7 +96,7 @@ struct StreamingProxy: Sendable {
         }
     }
 
-    /// A pair of channels a port.
+    /// Forwards ports over a WebSocket that has a data channel and an error channel for each port.
     private func forwardChannels(
         _ response: HTTPResponseWriter, url: String, _ offered: [String], _ ports: [Int32]
     ) async {
@@ -134,7 +134,7 @@ struct StreamingProxy: Sendable {
             socket.pauseReading()
             runtime.onWritable { socket.resumeReading() }
         }
-        // The connection lets go of its callbacks when it closes.
+        // This closure causes no leak, because the connection releases its callbacks when it closes.
         runtime.onReceive { bytes in
             socket.send(binary: bytes)
             guard !socket.isWritable else { return }
@@ -145,7 +145,7 @@ struct StreamingProxy: Sendable {
 
     // MARK: connections to pods
 
-    /// Joins the caller's connection to an address.
+    /// Connects to `endpoint` and pipes the client's connection to it.
     func connect(to endpoint: HTTPEndpoint, _ response: HTTPResponseWriter) async {
         do throws(HTTPClientError) {
             let connection = try await client.connectRaw(endpoint, timeout: .seconds(Self.connectSeconds))
@@ -168,7 +168,7 @@ enum RemoteCommandProtocol: String, Sendable, CaseIterable {
 
     /// Whether data is sent as base64 in text messages.
     var isText: Bool { self == .v4Text || self == .v1Text }
-    /// The outcome of a command is a Status; older protocols carry its message alone.
+    /// Whether the command's result is sent as a Status object. Older protocols send only its message.
     var hasStatus: Bool { self == .v5 || self == .v4 || self == .v4Text }
     /// The subprotocol's name in the response; nil if the client offered none.
     var name: String? { rawValue.isEmpty ? nil : rawValue }

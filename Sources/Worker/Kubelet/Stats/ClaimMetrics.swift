@@ -1,5 +1,6 @@
-// The metrics `kubelet_volume_stats_*`: how full the file system of each PersistentVolumeClaim is. Block volumes have
-// none. A volume on an unresponsive server is left out until the server is back, and never delays the others for long.
+// The metrics `kubelet_volume_stats_*`, which show how full the file system of each PersistentVolumeClaim is. Block
+// volumes have no such metrics. A volume on an unresponsive server is left out until the server is back, and delays a
+// scrape by at most a few seconds.
 import API
 import Glibc
 import Logging
@@ -28,7 +29,7 @@ final class ClaimMetrics: Sendable {
         var volumes: [String: ReadyVolume]
         init(_ object: JSON, _ volumes: [String: ReadyVolume]) { (self.object, self.volumes) = (object, volumes) }
 
-        /// The directories behind claims, by the labels of their figures.
+        /// The mount paths of the pod's claims, keyed by their metric labels: namespace and claim name.
         var claims: [[String]: String] {
             var found: [[String]: String] = [:]
             for volume in object["spec", "volumes"]?.elements ?? [] {
@@ -58,7 +59,7 @@ final class ClaimMetrics: Sendable {
         }
     }
 
-    /// Brings the figures up to date, unless they are from the last ten seconds.
+    /// Updates the metrics, unless they are less than ten seconds old.
     func measure(_ pods: [Pod]) async {
         let now = Clock.steady()
         let isFresh = state.withLock { state in
@@ -87,7 +88,7 @@ final class ClaimMetrics: Sendable {
                 return FileSystemRoom.read(path)
             }
         } catch {
-            // After a timeout its thread still waits.
+            // After a timeout, keep the claim in `waiting`, because its thread is still blocked.
             if (error as? FileError)?.code != ETIMEDOUT { state.withLock { _ = $0.waiting.remove(claim) } }
             logger.debug("a volume is not measured", metadata: ["claim": "\(claim)", "error": "\(error)"])
             return nil

@@ -6,7 +6,7 @@ import NodeHost
 import Pods
 
 package enum ContainerMetrics {
-    /// One group with the labels that all of its series have.
+    /// One cgroup's data, and the labels that all its series share.
     private struct Row {
         var labels: [(String, String)]
         var usage: GroupUsage
@@ -85,7 +85,7 @@ package enum ContainerMetrics {
         ]
     }
 
-    // MARK: metrics of every group
+    // MARK: metrics of every cgroup
 
     private struct Metric: Sendable {
         var name: String
@@ -132,7 +132,7 @@ package enum ContainerMetrics {
         _ name: String, _ help: String, _ value: @escaping @Sendable (GroupUsage) -> Int64
     ) -> Metric { Metric(name: name, kind: .gauge, help: help, value: value) }
 
-    // MARK: the others
+    // MARK: other metrics
 
     private static func addMachine(_ stats: NodeStats, _ text: inout MetricsText) {
         let facts = stats.facts

@@ -1,4 +1,5 @@
-// How much a directory holds on its disk, as `du -x` counts: blocks, hard links once, no other file system. Blocking.
+// Measures a directory's disk usage like `du -x`: it counts allocated blocks, counts hard-linked files once, and stays
+// on one file system. The calls block.
 import Glibc
 import System
 

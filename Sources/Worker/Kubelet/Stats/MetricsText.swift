@@ -9,7 +9,7 @@ struct MetricsText {
 
     private(set) var text = ""
 
-    /// A family without samples is left out.
+    /// Appends a metric family. A family without samples is omitted.
     mutating func add(_ name: String, _ kind: Kind, _ help: String, _ samples: [Sample]) {
         guard !samples.isEmpty else { return }
         text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
@@ -41,7 +41,7 @@ struct MetricsText {
         }
     }
 
-    /// Labels in the order of their names.
+    /// Formats labels as `{a="b",c="d"}`, sorted by name.
     static func labels(_ pairs: [(String, String)]) -> String {
         if pairs.isEmpty { return "" }
         return "{" + pairs.sorted { $0.0 < $1.0 }.map { "\($0)=\"\(escaped($1))\"" }.joined(separator: ",") + "}"

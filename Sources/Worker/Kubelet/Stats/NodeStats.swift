@@ -15,7 +15,7 @@ package struct InterfaceUsage: Sendable, Equatable {
     var sendErrors: Int64 = 0
     var sendDrops: Int64 = 0
 
-    /// The interfaces in the text of `/proc/<pid>/net/dev`, without the loopback.
+    /// Parses `/proc/<pid>/net/dev`, omitting the loopback interface.
     package static func parse(_ text: String) -> [InterfaceUsage] {
         text.split(separator: "\n").compactMap { line in
             guard let colon = line.firstIndex(of: ":") else { return nil }
@@ -40,7 +40,7 @@ package struct ContainerUsage: Sendable {
     package var group = GroupUsage()
     /// The recent CPU usage in billionths of a core.
     package var cpuRate: Int64?
-    /// The writable layer.
+    /// The disk usage of the container's writable layer.
     package var rootBytes: Int64?
     var rootInodes: Int64?
     package var logBytes: Int64?
@@ -68,10 +68,10 @@ package struct VolumeUsage: Sendable, Equatable {
 
 package struct PodUsage: Sendable {
     package var spec: PodSpec
-    /// Path below the root of the cgroups.
+    /// The path of the pod's cgroup, relative to the cgroup root.
     package var groupPath: String
     package var startedAt: Nanoseconds
-    /// The pod's own group: all containers and the sandbox.
+    /// The usage of the pod's cgroup, which includes all containers and the sandbox.
     package var group: GroupUsage?
     package var cpuRate: Int64?
     package var sandbox: ContainerUsage?
@@ -85,7 +85,7 @@ package struct PodUsage: Sendable {
         self.startedAt = startedAt
     }
 
-    /// Local disk of the whole pod: writable layers, logs, and volumes that are not in memory.
+    /// The pod's ephemeral storage usage: writable layers, logs, and volumes that are not in memory.
     package var diskBytes: Int64 {
         containers.reduce(0) { $0 &+ ($1.rootBytes ?? 0) &+ ($1.logBytes ?? 0) }
             &+ volumes.reduce(0) { $0 &+ ($1.isMemory ? 0 : $1.usedBytes) }
@@ -95,12 +95,12 @@ package struct PodUsage: Sendable {
     }
 }
 
-/// A file system with room for pods.
+/// The capacity and usage of a file system that pods or images use.
 package struct FileSystemUsage: Sendable, Equatable {
     package var disk = Disk(totalBytes: 0, freeBytes: 0)
     package var inodes: Int64 = 0
     package var freeInodes: Int64 = 0
-    /// The bytes that images or pods hold on it; nil where they are not counted.
+    /// The bytes that the runtime's images use on this file system; nil if that is not measured.
     package var usedBytes: Int64?
     package init() {}
 }
@@ -117,7 +117,7 @@ package struct NodeStats: Sendable {
     package var interfaces: [InterfaceUsage] = []
     /// The usage of the QoS classes' cgroups, by path.
     package var classes: [(path: String, usage: GroupUsage)] = []
-    /// The group of all pods, named `pods`, and the worker's own, named `kubelet`.
+    /// The usage of the parent cgroup of all pods (named `pods`) and of the worker's own cgroup (named `kubelet`).
     package var systemContainers: [ContainerUsage] = []
     package var nodeFS = FileSystemUsage()
     package var imageFS = FileSystemUsage()

@@ -1,4 +1,5 @@
-// `/metrics/resource`: what metrics-server reads for `kubectl top` and for autoscaling. Names are upstream's.
+// Formats `/metrics/resource`, which metrics-server reads for `kubectl top` and autoscaling. The metric names match
+// Kubernetes'.
 import NodeHost
 import Pods
 
@@ -48,7 +49,7 @@ package enum ResourceMetrics {
         return text.text + outcome(isComplete: true)
     }
 
-    /// Tells a scraper whether figures are missing; `scrape_error` is the metric's older name.
+    /// Returns the metric that tells a scraper whether collection failed. `scrape_error` is its older name.
     package static func outcome(isComplete: Bool) -> String {
         var text = MetricsText()
         for name in ["resource_scrape_error", "scrape_error"] {

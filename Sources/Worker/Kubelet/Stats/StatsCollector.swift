@@ -78,7 +78,7 @@ package final class StatsCollector: Sendable {
 
     private func readNode(_ stats: inout NodeStats, _ now: Nanoseconds) {
         stats.group = named(executor.cgroups.usage("/") ?? GroupUsage())
-        // user, nice, system, idle, iowait, irq, softirq, steal in hundredths of a second.
+        // The fields are user, nice, system, idle, iowait, irq, softirq and steal, in hundredths of a second.
         let fields = MachineFacts.line("/proc/stat").split(separator: " ").dropFirst().compactMap { Int64($0) }
         let busy = fields.enumerated().filter { $0.offset != 3 && $0.offset != 4 && $0.offset < 8 }
         stats.cpuNanoseconds = busy.reduce(Int64(0)) { $0 &+ $1.element } &* 10_000_000
@@ -98,7 +98,8 @@ package final class StatsCollector: Sendable {
         stats.bootedAt = stats.at &- .seconds(uptime)
     }
 
-    /// Both groups outlive a restart of the worker, so their figures count from the machine's start.
+    /// Reads the worker's own cgroup and the parent cgroup of all pods. Both survive a restart of the worker, so their
+    /// start time is the machine's boot time.
     private func systemContainers(since bootedAt: Nanoseconds, _ now: Nanoseconds) -> [ContainerUsage] {
         let cgroups = executor.cgroups
         func read(_ name: String, _ path: String?) -> ContainerUsage? {
@@ -132,7 +133,8 @@ package final class StatsCollector: Sendable {
         }
     }
 
-    /// The CPU rate between two samples in billionths of a core, or the last rate if they are too close together.
+    /// Returns a cgroup's CPU usage since its previous sample, in nanocores. If that sample is too recent, it returns
+    /// the previous rate.
     private func rate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
         state.withLock { state in
             guard let old = state.samples[path], nanoseconds >= old.cpuNanoseconds else {
@@ -182,7 +184,7 @@ package final class StatsCollector: Sendable {
         return pod
     }
 
-    /// The network that the pod's containers share. CRI-O keeps no process in the sandbox itself.
+    /// Reads the pod's network counters through any of its processes. With CRI-O, the sandbox itself has no process.
     private func interfaces(of pod: PodUsage) -> [InterfaceUsage] {
         let groups = ([pod.sandbox].compactMap(\.self) + pod.containers).map(\.groupPath)
         for group in groups {
@@ -261,7 +263,7 @@ extension FileSystemUsage {
 }
 
 extension GroupUsage {
-    /// The usage that the runtime reports, for containers whose cgroup is not in the expected place.
+    /// The usage that the runtime reports, as a fallback if a container's cgroup is not at the expected path.
     init(_ stats: ContainerStats?) {
         self.init()
         cpuNanoseconds = stats?.cpuNanoseconds ?? 0

@@ -64,7 +64,7 @@ package enum StatsSummary {
         return json
     }
 
-    /// The figures that a container's cgroup has.
+    /// Formats the values that come from a container's cgroup.
     private static func group(_ container: ContainerUsage, _ at: JSON) -> JSON {
         var json: JSON = [
             "name": .string(container.name), "startTime": .string(TimeText.text(container.startedAt)),

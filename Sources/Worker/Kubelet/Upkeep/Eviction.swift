@@ -6,21 +6,21 @@ import NodeHost
 import Pods
 
 package struct Eviction: Sendable {
-    /// A condition stays this long after its last cause.
+    /// A pressure condition stays true for this long after its threshold was last crossed.
     static let pressureFor: Nanoseconds = .seconds(300)
-    /// Time for a victim to end before the next one is chosen.
+    /// How long to wait for an evicted pod to stop before evicting another.
     static let victimFor: Nanoseconds = .seconds(30)
     private static let graceSeconds: Int64 = 1
 
     package struct Victim: Sendable {
         package var pod: PodSpec
         package var verdict: PodLife.Verdict
-        /// The signal that caused it, as upstream names them.
+        /// The eviction signal that caused the eviction, such as `memory.available`.
         var signal: String
     }
 
     package struct Decision: Sendable {
-        /// Conditions of the node that are true now.
+        /// The node's pressure conditions that are currently true.
         package var pressures: [String] = []
         package var victims: [Victim] = []
         /// The resource that the node lacks, if any.
@@ -29,7 +29,7 @@ package struct Eviction: Sendable {
         package var wantsFewerImages = false
     }
 
-    /// A threshold that is crossed.
+    /// An eviction signal that has fallen below its threshold.
     struct Shortage {
         var signal: EvictionThresholds.Signal
         var threshold: Int64
@@ -95,13 +95,13 @@ package struct Eviction: Sendable {
                 case .processes: (stats.processesMax &- stats.processes, stats.processesMax)
                 }
             let threshold = amount.of(capacity)
-            // Without a capacity nothing is known; some file systems have no fixed number of files.
+            // Skip signals without a capacity. For example, some file systems have no fixed number of inodes.
             guard capacity > 0, available < threshold else { return nil }
             return Shortage(signal: signal, threshold: threshold, available: available)
         }
     }
 
-    // MARK: the order
+    // MARK: ranking
 
     /// The pods in eviction order: first those that use more than they requested, then by low priority, then by the
     /// largest excess.
@@ -121,7 +121,7 @@ package struct Eviction: Sendable {
         }.map(\.0)
     }
 
-    // MARK: the words
+    // MARK: messages
 
     static func text(_ bytes: Int64) -> String { Quantity(bytes, format: .binary).text }
 
@@ -152,9 +152,9 @@ extension PodUsage {
     }
 }
 
-/// A pod's own limits for its data on the node's disk.
+/// Checks a pod's ephemeral storage limits: per emptyDir volume, for the whole pod, and per container.
 enum StorageLimits {
-    /// The limit that the pod exceeds, worded as in Kubernetes; nil when it keeps its limits.
+    /// Returns the eviction message if the pod exceeds one of its limits, worded as in Kubernetes; otherwise nil.
     static func excess(of pod: PodUsage) -> String? { volume(pod) ?? whole(pod) ?? container(pod) }
 
     private static func volume(_ pod: PodUsage) -> String? {

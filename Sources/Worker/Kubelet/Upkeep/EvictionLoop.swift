@@ -30,7 +30,7 @@ final class EvictionLoop: Sendable {
         core = Mutex(Eviction(executor.configuration.evictionThresholds))
     }
 
-    /// Conditions of the node that are true now: `MemoryPressure`, `DiskPressure`.
+    /// The node's pressure conditions that are currently true, such as `MemoryPressure`.
     var pressures: [String] { shown.withLock { $0 } }
 
     /// Runs until the task is cancelled.

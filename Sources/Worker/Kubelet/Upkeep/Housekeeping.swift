@@ -1,5 +1,5 @@
-// Periodic work: rotates logs, removes unused images that this kubelet pulled to make room, and removes leftovers of
-// its pods from the disk. It never touches images and pods of others, the sandbox image, or anything in use.
+// The kubelet's periodic maintenance: rotates logs, garbage-collects images, and removes leftovers of pods from the
+// disk. It never removes the sandbox image, anything in use, or images and pods that belong to other programs.
 import API
 import CRI
 import Logging
@@ -52,7 +52,7 @@ package final class Housekeeping: Sendable {
 
     // MARK: images
 
-    /// Makes room when the images' disk is fuller than the upper limit, down to the lower one.
+    /// If the image disk's usage has reached the high threshold, removes unused images until it is down to the low one.
     package func collectImages(disk: @Sendable (String) -> Disk? = Disk.read) async {
         let configuration = executor.configuration
         let limits = configuration.limits
@@ -87,7 +87,7 @@ package final class Housekeeping: Sendable {
         return isAnyGone
     }
 
-    /// The images that containers were created from, and those that living pods use as volumes.
+    /// Returns the images that existing containers were created from, and those that pods use as volumes.
     private func usedImages() async throws(RuntimeError) -> Set<String> {
         var used = Set(try await executor.runtime.containers().map(\.imageReference))
         let shown = await loop.ask { pods in
@@ -109,12 +109,13 @@ package final class Housekeeping: Sendable {
 
     // MARK: leftovers
 
-    /// Directories and groups of this kubelet's pods that neither the API nor the runtime has.
+    /// Removes the directories and cgroups of this kubelet's pods that neither the API nor the runtime knows any more.
     package func removeLeftovers() async {
         do {
-            // The records are read first: a pod that comes while the other two answer is not among them.
+            // Read the records first, so that a pod that arrives during the following checks is not taken for a
+            // leftover.
             let recorded = try executor.records.uids()
-            // A static pod returns with the same uid; it waits while its leftovers are removed.
+            // Keep static pods from starting meanwhile, because one can return with the same UID.
             guard let ended = await loop.change({ $0.holdBack(recorded) }) ?? nil else { return }
             await removeLeftovers(of: ended)
             _ = await loop.change { $0.letGo(ended) }
@@ -134,7 +135,7 @@ package final class Housekeeping: Sendable {
                     try await executor.driverVolumes.release(uid: uid)
                     try await removeLeftovers(of: uid)
                 } catch {
-                    // One pod's driver may be away; the others' leftovers go.
+                    // Continue with the other pods, because only this pod's CSI driver may be unavailable.
                     logger.warning("leftovers of a pod stay", metadata: ["uid": "\(uid)", "error": "\(error)"])
                 }
             }
@@ -143,7 +144,7 @@ package final class Housekeeping: Sendable {
         }
     }
 
-    /// The record of the pod goes last: while it is there, the rest is looked for.
+    /// Removes one pod's leftovers. Its record is removed last, so that an interrupted cleanup is repeated.
     private func removeLeftovers(of uid: String) async throws {
         try executor.volumes.tearDown(uid: uid)
         executor.users.release(uid)

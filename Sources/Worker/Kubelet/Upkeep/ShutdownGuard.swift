@@ -11,7 +11,7 @@ package final class ShutdownGuard: Sendable {
     private static let retryFirst: Nanoseconds = .second
     private static let retryLast: Nanoseconds = .seconds(60)
     private static let lookEvery: Duration = .milliseconds(100)
-    /// A watch lasts as long as the worker.
+    /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
 
     private let plan: ShutdownPlan
@@ -71,14 +71,14 @@ package final class ShutdownGuard: Sendable {
                 tell("Shutdown manager detected shutdown cancellation")
                 loop.tell(isShuttingDown: false)
             }
-            // Only a watched shutdown is held back: none that begins meanwhile is missed.
+            // Take the inhibitor lock only after the watch has started, so that no delayed shutdown goes unnoticed.
             if delay == nil { delay = try await PatientThread.run("call", logind.bus) { try logind.delayShutdown() } }
         }
         isOver.set()
         try await watcher.value
     }
 
-    /// Ends one group after the other. A group that takes too long does not keep the next one from ending.
+    /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
     func endPods() async {
         for (i, group) in plan.groups.enumerated() {
             let plan = plan
