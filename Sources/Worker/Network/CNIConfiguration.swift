@@ -1,25 +1,27 @@
-// The CNI configuration that the container runtime reads: point-to-point links, so that every packet of a pod passes
-// the node's own routing and service rules. Service meshes and others add plugins behind Tern's: only Tern's own part
-// of the file is ever changed. No I/O.
+// Generates the CNI configuration that the container runtime reads. It uses point-to-point links (`ptp`), so that every
+// packet of a pod passes through the node's routing and Service rules. Other programs, such as service meshes, append
+// their own plugins to the list, so an update changes only Tern's entries. No I/O.
 import API
 
-/// Why a file cannot be changed in place.
+/// The reason why an existing configuration cannot be merged.
 package struct CNIConfigurationError: Error, Hashable, CustomStringConvertible {
     package var description: String
 }
 
 package enum CNIConfiguration {
     package static let fileName = "10-tern.conflist"
+    /// The type of the plugin that creates the pod's interface.
     private static let link = "ptp"
 
-    /// Disables IPv6 duplicate address detection, which would delay a new address by 1 to 2 s. A pod's only neighbour
-    /// is its node, which assigned the address. The setting must exist before the pod's interface does. The plugin
-    /// `tuning` sets it, but cannot be the first plugin, hence `loopback`.
+    /// Plugins that disable IPv6 duplicate address detection, which would delay a new address by 1 to 2 s. Detection is
+    /// unnecessary, because a pod's only neighbour is the node that assigned the address. `tuning` must set the sysctl
+    /// before `ptp` creates the interface, but it cannot be the first plugin, so `loopback` precedes it.
     private static let noDuplicateDetection: [JSON] = [
         ["type": "loopback"], ["type": "tuning", "sysctl": ["net.ipv6.conf.default.accept_dad": "0"]]
     ]
 
-    /// A new file. A pod gets an address of each range; its main one is of the first.
+    /// Returns a new configuration. A pod gets one address from each of `podNetworks`; its primary address comes from
+    /// the first.
     package static func text(podNetworks: [CIDR], mtu: UInt32, dataDirectory: String) -> String {
         let ranges = podNetworks.map { JSON.array([["subnet": .string("\($0)")]]) }
         let routes = podNetworks.map { JSON.object(["dst": .string("\($0.family.zero)/0")]) }
@@ -31,14 +33,16 @@ package enum CNIConfiguration {
         return text(["cniVersion": "0.4.0", "name": "tern", "plugins": .array(before + [own])])
     }
 
-    /// The file `present` with Tern's part as in `fresh`, and everything else as it is. The same text when nothing
-    /// changes.
+    /// Updates Tern's entries in the existing configuration (`present`) to match a newly generated one (`fresh`), and
+    /// keeps everything that others have added. Returns `present` unchanged if it is already up to date.
     package static func merge(_ fresh: String, into present: String) throws -> String {
         let (own, found) = (try JSON.parse(fresh), try JSON.parse(present))
         let (wanted, plugins) = (own["plugins"]?.elements ?? [], found["plugins"]?.elements ?? [])
+        // Locate `ptp` in the existing list. In the generated list it is always the last plugin.
         guard let place = plugins.firstIndex(where: { $0["type"]?.string == link }), let new = wanted.last else {
             throw CNIConfigurationError(description: "it has no plugin \(link)")
         }
+        // Build the new list: others' plugins that precede `ptp`, Tern's IPv6 plugins, the updated `ptp`, and the rest.
         let before = plugins[..<place].filter { !noDuplicateDetection.contains($0) } + wanted.dropLast()
         var merged = found
         for key in ["cniVersion", "name"] where found[key]?.string == nil { merged[key] = own[key] }
@@ -47,7 +51,8 @@ package enum CNIConfiguration {
         return merged == found ? present : text(merged)
     }
 
-    /// Whether another program or an operator added something. A file that does not parse was not written by a worker.
+    /// Whether another program or an operator has added plugins or top-level keys. Returns true for invalid JSON too,
+    /// because a worker never writes that.
     package static func hasAdditions(_ text: String) -> Bool {
         do {
             let found = try JSON.parse(text)
@@ -61,7 +66,7 @@ package enum CNIConfiguration {
         }
     }
 
-    /// Merges `new` into `present` recursively. Members that only `present` has stay.
+    /// Merges `new` into `present` recursively. Keys that exist only in `present` are kept.
     private static func updated(_ present: JSON, by new: JSON) -> JSON {
         guard let members = new.object?.members, present.object != nil else { return new }
         var merged = present
@@ -69,7 +74,7 @@ package enum CNIConfiguration {
         return merged
     }
 
-    /// A line for each plugin.
+    /// Formats a configuration as JSON with one line per plugin.
     private static func text(_ tree: JSON) -> String {
         let members = (tree.object?.members ?? []).map { member in
             let value =

@@ -9,10 +9,10 @@ package struct UDPFlow: Hashable, Sendable {
     /// The address to which the client sends.
     package var destination: IPAddress
     package var destinationPort: UInt16
-    /// The address that the packets reach after translation, and that answers.
+    /// The destination after DNAT, from which the replies come.
     package var server: IPAddress
     package var serverPort: UInt16
-    /// The client's side as the kernel wrote it; it names the entry when it is removed.
+    /// The encoded tuple of the original direction (`CTA_TUPLE_ORIG`), which identifies the entry for deletion.
     var original: [UInt8]
     var zone: [UInt8]?
 
@@ -34,7 +34,7 @@ package struct Conntrack {
 
     package init() throws(NetlinkError) { socket = try NetlinkSocket(family: NETLINK_NETFILTER) }
 
-    /// One family's UDP connections that `isWanted` picks.
+    /// Lists the UDP flows of one IP family for which `isWanted` returns true.
     package func flows(
         _ family: IPFamily = .v4, where isWanted: (UDPFlow) -> Bool
     ) throws(NetlinkError) -> [UDPFlow] {
@@ -46,7 +46,7 @@ package struct Conntrack {
         return found
     }
 
-    /// Removes one entry: the client's next packet passes the rules for services again.
+    /// Deletes a conntrack entry, so that the client's next packet goes through the Service rules again.
     package func remove(_ flow: UDPFlow) throws(NetlinkError) {
         var request = Self.request(IPCTNL_MSG_CT_DELETE, flow.destination.family, flags: 0)
         request.attribute(Int(CTA_TUPLE_ORIG.rawValue) | Int(NLA_F_NESTED), flow.original)

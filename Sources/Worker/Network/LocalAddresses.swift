@@ -4,15 +4,15 @@ import API
 import CLinux
 import Glibc
 
-/// Puts service addresses that the node itself answers (the API's, the DNS server's) on the loopback device. They are
-/// for the node alone: the kernel must not choose one of them as the source of packets that it masquerades.
+/// Adds the Service addresses that the node answers itself (API and DNS) to the loopback device. They get host scope,
+/// so that the kernel never picks one as the source address when it masquerades.
 package enum LocalAddresses {
     package static func add(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
         let wide = Set(try links.places(.v4).filter { $0.device == loopback && $0.isWide }.map(\.address))
         for address in addresses.compactMap({ IPAddress($0) }) {
-            // The kernel does not change the scope of an address that exists.
+            // Remove an address with a wider scope first, because the kernel cannot change an address's scope.
             if wide.contains(address) { try links.removeAddress(address, from: loopback) }
             try links.addAddress(address, to: loopback, isLocal: true)
         }
@@ -32,8 +32,8 @@ package enum LocalAddresses {
         Set(try Links().places().map(\.address))
     }
 
-    /// The given addresses plus, for each missing family, a permanent address of the same device. A family without such
-    /// an address is left out.
+    /// Completes `given` with one address for each of `families` that it lacks, taken from the same devices. A family
+    /// is left out if those devices have no stable, routable address in it.
     package static func complete(
         _ given: [IPAddress], families: [IPFamily]
     ) throws(NetlinkError) -> [IPAddress] {
@@ -55,7 +55,7 @@ package enum LocalAddresses {
         try Links().device(towards: address).flatMap(name)
     }
 
-    /// The names of devices that have routes from IPv6 routers' announcements, or one of these addresses.
+    /// Returns the names of the devices that have routes from IPv6 router advertisements, or one of `addresses`.
     package static func devicesWithRouters(_ addresses: [IPAddress]) throws(NetlinkError) -> [String] {
         let links = try Links()
         let own = try links.places().filter { addresses.contains($0.address) }.map(\.device)

@@ -14,9 +14,10 @@ package final class NetfilterSocket {
 
     deinit { close(descriptor) }
 
-    /// Sends a batch whose message number `last` asks for an acknowledgement; returns when the kernel has committed it.
+    /// Sends a batch and returns once the kernel has committed it. `last` is the sequence number of the message that
+    /// requests an acknowledgement.
     package func commit(_ batch: [UInt8], last: UInt32) throws(NetlinkError) {
-        // The kernel counts its own overhead against the buffer as well.
+        // Make the send buffer larger than the batch, because the kernel counts its own overhead against it.
         var room = Int32(clamping: batch.count + batch.count / 4 + (1 << 16))
         setsockopt(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
         guard send(descriptor, batch, batch.count, 0) == batch.count else {
@@ -41,7 +42,7 @@ package final class NetfilterSocket {
         guard isCommitted else { throw NetlinkError(request: "rules: no acknowledgement", errno: EIO) }
     }
 
-    /// Whether a table of the family is there.
+    /// Whether a table with this name exists in the IP family.
     package func hasTable(_ name: String, _ family: IPFamily = .v4) throws(NetlinkError) -> Bool {
         let socket = try NetlinkSocket(family: NETLINK_NETFILTER)
         var request = NetlinkRequest(type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(NFT_MSG_GETTABLE.rawValue), flags: 0)
@@ -52,12 +53,12 @@ package final class NetfilterSocket {
         return isThere
     }
 
-    /// A chain through which the kernel sends packets, in any program's table.
+    /// A base chain, that is, a chain attached to a netfilter hook. It may belong to any program.
     package struct BaseChain: Hashable, Sendable {
         package var place: ChainPlace
-        /// The number of its hook: 0 for packets that arrive, 1 for those to the node, 2 for those that it forwards.
+        /// The netfilter hook: 0 for prerouting, 1 for input, 2 for forward.
         package var hook: UInt8
-        /// The chain drops packets that no rule accepts.
+        /// Whether the chain's policy is `drop`.
         package var drops: Bool
 
         package init(_ place: ChainPlace, hook: UInt8, drops: Bool = false) {
@@ -65,8 +66,8 @@ package final class NetfilterSocket {
         }
     }
 
-    /// All chains of the tables that see the family's packets, and those among them through which the kernel sends
-    /// packets that arrive or that it forwards; nothing is changed.
+    /// Lists the chains of all tables that see this family's packets. `base` has only the filter chains on the
+    /// prerouting, input and forward hooks.
     package func chains(_ family: IPFamily) throws(NetlinkError) -> (all: [ChainPlace], base: [BaseChain]) {
         let replies = try NetlinkSocket(family: NETLINK_NETFILTER).dump(
             Self.list(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
@@ -79,7 +80,7 @@ package final class NetfilterSocket {
                 owner, Self.text(chain[UInt16(NFTA_CHAIN_TABLE.rawValue)]),
                 Self.text(chain[UInt16(NFTA_CHAIN_NAME.rawValue)]))
             all.append(place)
-            // Chains that translate addresses drop nothing.
+            // Skip NAT and route chains, which are not used for filtering.
             guard let hook = chain[UInt16(NFTA_CHAIN_HOOK.rawValue)],
                 Self.text(chain[UInt16(NFTA_CHAIN_TYPE.rawValue)]) == "filter"
             else { continue }
@@ -91,7 +92,7 @@ package final class NetfilterSocket {
         return (all, base)
     }
 
-    /// The numbers of a table's rules. A rule that changes gets another number.
+    /// Returns the handles of a table's rules. A rewritten rule gets a new handle, so they reveal changes.
     package func rules(_ family: String, _ table: String) throws(NetlinkError) -> [[UInt8]] {
         guard let number = (0...UInt8.max).first(where: { ChainPlace.family($0) == family }) else { return [] }
         var request = Self.list(NFT_MSG_GETRULE, number)

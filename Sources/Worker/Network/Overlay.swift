@@ -9,51 +9,51 @@ import Logging
 /// How packets travel between nodes.
 package enum OverlayBackend: String, Sendable, CaseIterable {
     case vxlan, hostGateway = "host-gw"
-    /// Another program connects the pods.
+    /// Tern sets up no routes between nodes; another network plugin does.
     case foreign = "none"
 
     /// The valid names, for error messages.
     package static let names = "vxlan, host-gw or none"
 }
 
-/// The kernel side. Owned by one task; not thread-safe.
+/// Manages this node's overlay device and routes. Not thread-safe.
 package final class Overlay {
     package static let device = "tern.1"
     package static let vxlanPort: UInt16 = 8472
-    /// The numbers that a node takes where another program's device has the usual one.
+    /// The VNIs to choose from if another program's device already uses the default VNI.
     static let otherNumbers: ClosedRange<UInt32> = 84...183
 
-    /// The bytes that the tunnel puts before a pod's frame without its own Ethernet header: headers of IP, UDP and
-    /// VXLAN, and the inner Ethernet header.
+    /// The VXLAN overhead per packet: the outer IP, UDP and VXLAN headers, and the inner Ethernet header.
     static func overheadBytes(_ family: IPFamily) -> UInt32 { family == .v4 ? 50 : 70 }
     /// The lowest MTU that these families allow. The kernel switches IPv6 off below its minimum.
     static func leastMTU(_ families: [IPFamily]) -> UInt32 { families.contains(.v6) ? 1280 : 68 }
 
-    /// Marks our routes over a device that others use too, so that a restarted worker finds them.
+    /// The protocol number of `host-gw` routes. They are on a shared device, so a restarted worker needs it to find
+    /// them.
     package static let routeOrigin: UInt8 = 84
 
     private let links: Links
     private let me: OverlayPeer
     private let backend: OverlayBackend
-    /// The devices over which the families' pods are reached.
+    /// For each IP family, the index of the device through which other nodes' pods are reached.
     package private(set) var devices: [IPFamily: UInt32] = [:]
-    /// The number of the packets that this node's tunnel takes; nil without one.
+    /// The VNI on which this node receives; nil unless the backend is VXLAN.
     package private(set) var tunnelNumber: UInt32?
-    /// The name of another program's device that uses the default tunnel number, if any.
+    /// The name of another program's device that uses the default VNI, if any.
     package private(set) var rival: String?
     /// The peers whose routes are installed; nil until the first `reconcile`, when routes of an earlier run may still
     /// exist.
     private var current: Set<OverlayPeer>?
-    /// The nodes whose packets the tunnel may take, as of the last `reconcile`; nil without a tunnel.
+    /// The addresses of the nodes that may send VXLAN packets here, as of the last `reconcile`; nil without VXLAN.
     package private(set) var tunnelPeers: Set<IPAddress>?
     /// The MTU for pods' interfaces.
     package let mtu: UInt32
 
-    /// The family of the addresses between which the tunnel runs.
+    /// The IP family of the tunnel's outer packets.
     private var outer: IPFamily { me.addresses[0].family }
 
-    /// Creates the device for this node, or keeps an existing one with the same settings. Routes stay, so that other
-    /// nodes remain reachable until `reconcile` updates them. `number` is the tunnel's, if an operator chose one.
+    /// Creates the VXLAN device, or keeps an existing one with the same settings. A kept device keeps its routes, so
+    /// other nodes stay reachable until `reconcile` runs. `number` is the VNI, if the operator has chosen one.
     package init(me: OverlayPeer, backend: OverlayBackend, number: UInt32? = nil) throws(NetlinkError) {
         self.me = me
         self.backend = backend
@@ -83,8 +83,8 @@ package final class Overlay {
         try activate(index)
     }
 
-    /// The kernel allows one device per VNI and port. The default VNI is kept if possible, because nodes of earlier
-    /// releases know no other.
+    /// Chooses a VNI that no other device uses on the same port, as the kernel requires. It prefers the default VNI,
+    /// because nodes of earlier releases support no other. Throws if the operator's choice, `wish`, is taken.
     private static func freeNumber(
         _ wish: UInt32?, _ links: Links
     ) throws(NetlinkError) -> (number: UInt32, rival: String?) {
@@ -115,8 +115,8 @@ package final class Overlay {
         return made
     }
 
-    /// Makes the kernel have exactly these peers; `nodes` must be the complete list. When a peer gets another
-    /// address or a second range, its other entries stay untouched.
+    /// Updates the kernel's entries to match `nodes`, which must be the complete list. Only entries that differ are
+    /// changed, so traffic to a peer continues while, for example, it gains a second pod CIDR.
     package func reconcile(_ nodes: [OverlayPeer]) throws(NetlinkError) {
         let before = current
         let change = OverlayChange.plan(
@@ -124,7 +124,7 @@ package final class Overlay {
         let wanted = (before ?? []).subtracting(change.remove).union(change.add)
         if backend == .vxlan { tunnelPeers = Set(wanted.compactMap { $0.address(outer) }) }
         let (old, new) = (entries(change.remove), entries(change.add))
-        // After an error everything is set again.
+        // Clear `current` until the update has succeeded, so that the call after an error reinstalls everything.
         current = nil
         // One node's invalid data must not block the entries of the others.
         var problems: [NetlinkError] = []
@@ -143,15 +143,15 @@ package final class Overlay {
 
     /// The result of `restore`.
     package enum Loss: Sendable {
-        /// Nothing that matters was lost.
+        /// No route was missing.
         case whole
         case restored
-        /// The device itself is another one or gone: the overlay has to be recreated.
+        /// The device was deleted or replaced, so the overlay must be created again.
         case gone
     }
 
-    /// Restores entries that vanished because another program removed them or a device went down. Another program's
-    /// route to the same pods stays.
+    /// Restores entries that vanished because another program removed them or a device went down. If another program
+    /// has installed its own route to a pod CIDR, that route is left alone.
     package func restore() throws(NetlinkError) -> Loss {
         if backend == .vxlan {
             guard let index = links.index(of: Self.device), devices.values.first == index else { return .gone }
@@ -161,7 +161,7 @@ package final class Overlay {
                 guard try links.device(carrying: address)?.index == devices[address.family] else { return .gone }
             }
         }
-        // After an error `reconcile` sets everything again.
+        // Without `current`, the next `reconcile` reinstalls everything anyway.
         guard let current else { return .restored }
         var wanted = entries(Array(current))
         for family in devices.keys { wanted.routes.subtract(try presentWays(wanted.routes, family)) }
@@ -171,14 +171,13 @@ package final class Overlay {
         return wanted.routes.isEmpty ? .whole : .restored
     }
 
-    /// The routes of this family whose destinations the machine already has a route to, from any source.
+    /// Returns those of `routes` in this family whose destination already has a route in the main table.
     private func presentWays(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
         let present = try links.destinations(family)
         return routes.filter { $0.destination.family == family && present.contains($0.destination) }
     }
 
-    /// Removes the device and the routes of earlier overlays on this machine; pods of other nodes are reached by
-    /// another program from now on.
+    /// Removes the VXLAN device and the `host-gw` routes of earlier runs, for when another plugin takes over.
     package static func remove() throws(NetlinkError) {
         let links = try Links()
         if try links.vxlan(device) != nil, let index = links.index(of: device) { try links.delete(link: index) }
@@ -189,12 +188,12 @@ package final class Overlay {
         }
     }
 
-    /// The pod ranges of the nodes to which this machine's tunnel leads, each with the address of that node's end.
+    /// Returns the other nodes' pod CIDRs that are routed through the tunnel, each with its gateway address.
     package static func tunnelEnds() throws(NetlinkError) -> [(pods: CIDR, gateway: IPAddress)] {
         let links = try Links()
         guard let index = links.index(of: device) else { return [] }
         let origin = UInt8(RTPROT_STATIC)
-        // One tunnel carries both families.
+        // The routes of one IP family are enough, because the same tunnel carries both.
         var routes = try links.routes(.v4, origin: origin).filter { $0.device == index }
         if routes.isEmpty { routes = try links.routes(.v6, origin: origin).filter { $0.device == index } }
         return routes.map { ($0.destination, $0.gateway) }
@@ -202,7 +201,7 @@ package final class Overlay {
 
     private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeOrigin }
 
-    /// The peer with the addresses that matter to this node; nil when it has none.
+    /// Returns the peer with only the addresses that this node's backend can use, or nil if none remains.
     private func reachable(_ peer: OverlayPeer) -> OverlayPeer? {
         let families = backend == .vxlan ? [outer] : me.podNetworks.map(\.family)
         var near = peer
@@ -215,14 +214,14 @@ package final class Overlay {
         var address: IPAddress
         var mac: [UInt8]
         var device: UInt32
-        /// The number of the tunnel that ends at this neighbour.
+        /// The VNI of a forwarding entry; 0 for a neighbour entry.
         var number: UInt32 = 0
     }
 
     /// The kernel's entries for some peers.
     private struct Entries {
         var routes: Set<LinkRoute> = []
-        /// With a tunnel: the link addresses of the gateways, and the nodes behind these.
+        /// For VXLAN only: `neighbours` maps gateway addresses to MACs, and `forwarding` maps MACs to node addresses.
         var neighbours: Set<Neighbour> = []
         var forwarding: Set<Neighbour> = []
     }
@@ -230,7 +229,7 @@ package final class Overlay {
     private func entries(_ peers: [OverlayPeer]) -> Entries {
         var found = Entries()
         for peer in peers {
-            // Only families that this node has too.
+            // Skip pod CIDRs of an IP family that this node does not have.
             for network in peer.podNetworks {
                 guard let device = devices[network.family],
                     let gateway = backend == .vxlan ? network.address : peer.address(network.family)
@@ -269,7 +268,7 @@ package final class Overlay {
         }
     }
 
-    /// Does something with every element, also after an error.
+    /// Calls `body` for every element and collects the errors in `problems` instead of stopping.
     private static func each<Element>(
         _ all: Set<Element>, _ problems: inout [NetlinkError], _ body: (Element) throws(NetlinkError) -> Void
     ) {

@@ -8,17 +8,16 @@ package struct OverlayPeer: Hashable, Sendable {
     package var node: String
     /// The creation timestamp of the peer's Node.
     package var since = ""
-    /// The ranges of its pods' addresses, at most one a family, the main one first.
+    /// The node's pod CIDRs: at most one per IP family, the primary one first.
     package let podNetworks: [CIDR]
     /// The peer's own addresses: at most one per family, the primary one first.
     package var addresses: [IPAddress]
-    /// The number (VNI) of the tunnel's packets that the node takes.
+    /// The VXLAN network identifier (VNI) on which the node receives.
     package var tunnelNumber = Self.usualTunnelNumber
 
-    /// The default tunnel number, for Nodes that name none: those of earlier releases, and those where no other
-    /// program's device uses it.
+    /// The default VNI. It applies to every Node without the annotation `tunnelAnnotation`.
     package static let usualTunnelNumber: UInt32 = 1
-    /// The annotation of a Node that takes packets with another number.
+    /// The annotation in which a Node publishes a VNI other than the default.
     package static let tunnelAnnotation = "tern.dev/tunnel-number"
 
     /// Reads a Node; nil while it has no pod range or no address.
@@ -66,12 +65,13 @@ package struct OverlayChange: Hashable, Sendable {
         self.add = add
     }
 
-    /// A peer whose pod network overlaps that of an older Node, or this node's own, is left out: it would take over
-    /// traffic that is not for it.
+    /// Computes the peers to remove and to add. A peer is skipped if its pod CIDR overlaps this node's (`own`) or that
+    /// of an older Node, because its route would capture their traffic.
     package static func plan(
         current: Set<OverlayPeer>, desired: [OverlayPeer], except me: String, own: [CIDR] = []
     ) -> OverlayChange {
         var taken = RangeBook(lengths: Set((desired.flatMap(\.podNetworks) + own).map(\.prefix)))
+        // Reserve this node's own CIDRs first. Adding to an empty set cannot fail.
         _ = taken.add(own)
         let wanted = Set(
             desired.sorted { ($0.since, $0.node) < ($1.since, $1.node) }.filter { peer in

@@ -3,15 +3,15 @@
 import API
 
 struct RangeBook {
-    /// The lengths of all prefixes that may come.
+    /// The prefix lengths of all CIDRs that may be added.
     private let lengths: [Int]
     private var ranges: Set<CIDR> = []
-    /// All shorter prefixes of the recorded ranges, that is, every range that contains one of them.
+    /// The recorded ranges and all ranges that contain one of them, for each of `lengths`.
     private var around: Set<CIDR> = []
 
     init(lengths: Set<Int>) { self.lengths = lengths.sorted() }
 
-    /// Adds all of them; false, and none is added, when one overlaps a range of the book.
+    /// Adds all of `new` and returns true, or adds nothing and returns false if one overlaps a recorded range.
     mutating func add(_ new: [CIDR]) -> Bool {
         let cuts = new.map { range in
             lengths.filter { $0 <= range.prefix }.map { CIDR(range.address, clamping: $0) }

@@ -4,7 +4,7 @@ import API
 import CLinux
 import Glibc
 
-/// A name has no address.
+/// A host name could not be resolved.
 package struct UnknownHost: Error, CustomStringConvertible {
     package var description: String
 }
@@ -22,13 +22,13 @@ package enum RemoteAddresses {
         defer { freeaddrinfo(list) }
         return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry in
             guard let address = entry.pointee.ai_addr else { return nil }
-            // The address follows the family, the port and, with IPv6, 4 more bytes.
+            // In `sockaddr_in` the address starts at byte 4, and in `sockaddr_in6` at byte 8.
             let (start, count) = entry.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
             return plain(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
         }
     }
 
-    /// An IPv4 address also when it is written as one of IPv6.
+    /// Creates an address from its bytes, converting an IPv4-mapped or IPv4-compatible IPv6 address to IPv4.
     private static func plain(_ bytes: [UInt8]) -> IPAddress? {
         let isMapped =
             bytes.count == 16 && bytes[..<10].allSatisfy { $0 == 0 }
@@ -37,7 +37,7 @@ package enum RemoteAddresses {
         return IPAddress(bytes: isMapped ? Array(bytes[12...]) : bytes)
     }
 
-    /// The addresses that are neither special nor among `own`, the addresses of this machine.
+    /// Filters out this machine's addresses (`own`) and special ones such as loopback, link-local and multicast.
     package static func among(_ all: [IPAddress], own: Set<IPAddress>) -> [IPAddress] {
         all.filter { !$0.isSpecial && !own.contains($0) }
     }

@@ -7,10 +7,10 @@ import API
 /// The workers on one network, as one of them sees them.
 package struct AddressGroup: Sendable {
     package static let beaconMilliseconds: Int64 = 150
-    /// A worker is given up after so long without a beacon.
+    /// A peer is considered dead after this long without a beacon.
     package static let silenceMilliseconds: Int64 = 600
-    /// A lower-ranked worker that keeps announcing an address for this long cannot hear this one, so it is left the
-    /// address.
+    /// If a lower-ranked worker keeps announcing an address for this long, it evidently cannot hear this worker. This
+    /// worker then yields the address, so that only one of them answers for it.
     package static let deafMilliseconds: Int64 = 1000
     /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
@@ -26,7 +26,8 @@ package struct AddressGroup: Sendable {
         }
     }
 
-    /// The frames to be sent, beacons first, and the changes.
+    /// The result of `advance`: the beacons to send first, the addresses to announce with ARP or NDP, and the addresses
+    /// that this worker has just taken or released.
     package struct Ready: Hashable, Sendable {
         package var beacons: [Beacon] = []
         package var announced: [IPAddress] = []
@@ -36,7 +37,7 @@ package struct AddressGroup: Sendable {
 
     private struct Peer: Hashable, Sendable {
         var isPreferred = true
-        /// Whether it answers for the address now.
+        /// The addresses that the peer can serve, each with whether it currently announces the address.
         var entries: [IPAddress: Bool] = [:]
         var heard: Int64 = 0
     }
@@ -44,15 +45,16 @@ package struct AddressGroup: Sendable {
     package let link: LinkAddress
     private var offer = Offer()
     private var peers: [LinkAddress: Peer] = [:]
-    /// Addresses that this worker answers for, and how many announcements are left.
+    /// The addresses that this worker answers for, each with the number of announcements still to send.
     private var held: [IPAddress: Int] = [:]
-    /// Addresses that a lower worker holds too, and since when.
+    /// The addresses that a lower-ranked worker also announces, each with the time at which this began.
     private var contested: [IPAddress: Int64] = [:]
     private let listensUntil: Int64
     private var nextBeacon: Int64
     private var mustDecide = true
     private var mustSend = false
-    /// The families of which the others know addresses that this worker can serve.
+    /// The IP families for which the last beacons listed addresses. When a family's last address goes, one empty beacon
+    /// is still sent for it.
     private var told: Set<IPFamily> = []
 
     /// The group starts by only listening, because a worker that knows no others would take every address.
@@ -98,8 +100,8 @@ package struct AddressGroup: Sendable {
         return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
     }
 
-    /// Process all received beacons before calling this. Otherwise a worker that was stalled would declare others dead
-    /// whose beacons are still queued.
+    /// Expires silent peers, repeats the election if needed, and returns the frames to send. Pass all received beacons
+    /// to `hear` first; otherwise a stalled worker would declare peers dead whose beacons are still queued.
     package mutating func advance(now: Int64) -> Ready {
         var ready = Ready()
         for (source, peer) in peers where now - peer.heard >= Self.silenceMilliseconds {
@@ -126,14 +128,15 @@ package struct AddressGroup: Sendable {
         return ready
     }
 
-    /// Tells the others that this worker stops: they need not wait for its silence.
+    /// Returns empty beacons to send at shutdown, so that peers take over without waiting for the timeout.
     package func farewell() -> [Beacon] {
         told.union([.v4]).sorted().flatMap { Beacon.all([], of: $0, isPreferred: false) }
     }
 }
 
-/// The rule.
+/// The election.
 extension AddressGroup {
+    /// Runs the election for each address, and records in `ready` which ones this worker takes or releases.
     private mutating func decide(_ now: Int64, _ ready: inout Ready) {
         mustDecide = false
         contested = contested.filter { offer.addresses.contains($0.key) }
@@ -146,6 +149,8 @@ extension AddressGroup {
         }
     }
 
+    /// Whether this worker should announce the address. It must have the highest rank among the workers that can serve
+    /// it, and no lower-ranked worker may have kept announcing it for `deafMilliseconds`.
     private mutating func isMine(_ address: IPAddress, _ now: Int64) -> Bool {
         let own = Self.rank(address, link, isPreferred: offer.isPreferred)
         var isHeldBelow = false
@@ -176,7 +181,7 @@ extension AddressGroup {
         return (isPreferred ? 1 : 0, mix(mix(link.value) ^ low ^ (high == 0 ? 0 : mix(high))), link)
     }
 
-    /// Every bit of the input changes half of the result's bits (SplitMix64).
+    /// The SplitMix64 mixing function. Each input bit affects about half of the output bits.
     private static func mix(_ value: UInt64) -> UInt64 {
         var mixed = value &+ 0x9e37_79b9_7f4a_7c15
         mixed = (mixed ^ (mixed >> 30)) &* 0xbf58_476d_1ce4_e5b9
@@ -187,13 +192,13 @@ extension AddressGroup {
 
 /// ARP and neighbour discovery.
 extension AddressGroup {
-    /// The frame that answers a packet; nil when the address is another machine's.
+    /// Returns the reply to an ARP request or neighbour solicitation, or nil unless this worker holds the address.
     package func answer(to packet: NeighbourPacket) -> [UInt8]? {
         guard packet.operation == .request, packet.sender != link, held[packet.targetAddress] != nil else { return nil }
         return packet.reply(from: link)
     }
 
-    /// Whether a machine that is no worker of this network uses an address that this worker answers for.
+    /// Whether the packet shows an address conflict: a machine that is not a known worker uses an address held here.
     package func isConflict(_ packet: NeighbourPacket) -> Bool {
         held[packet.senderAddress] != nil && packet.sender != link && peers[packet.sender] == nil
     }

@@ -1,31 +1,31 @@
-// The frame by which a worker tells the others on its network which addresses it can serve, and which of them it
-// answers for. It is sent several times a second; a worker whose beacons stop is dead or cut off. No I/O. Bytes from
-// the network that are no beacon give nil.
+// The Ethernet frame in which a worker tells the other workers on its network which addresses it can serve and which it
+// currently announces. It is sent several times a second; a worker whose beacons stop is dead or cut off. Parsing any
+// other frame returns nil. No I/O.
 import API
 
 package struct Beacon: Hashable, Sendable {
     /// An EtherType that IEEE 802 reserves for local use.
     package static let etherType: UInt16 = 0x88b5
-    /// More addresses are spread over several beacons, each for a range of its own.
+    /// The maximum number of addresses per beacon. Longer lists are split into beacons for separate address ranges.
     package static let entriesMax = 200
-    /// A frame with so many passes every network that carries IPv6.
+    /// The limit per family, chosen so that a frame fits into 1280 bytes, the minimum MTU of IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
     private static let mark: [UInt8] = Array("Tern".utf8)
-    /// The format version, which follows the marker: addresses have 4 bytes in the first, and 16 in the second.
+    /// The format byte that follows `mark`: 1 for IPv4 addresses and 2 for IPv6 addresses.
     private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
-    /// The size of a beacon's head: mark, form, preference, two addresses and a count.
+    /// The size of the header: mark, format byte, preference, the two ends of the range, and the entry count.
     private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
 
     package struct Entry: Hashable, Sendable {
         package var address: IPAddress
-        /// The sender answers for the address now.
+        /// Whether the sender currently announces the address.
         package var isHeld: Bool
         package init(_ address: IPAddress, isHeld: Bool) { (self.address, self.isHeld) = (address, isHeld) }
     }
 
     /// False if other workers should take over where they can, because this worker's node accepts no new pods.
     package var isPreferred: Bool
-    /// The beacon says everything about the addresses in this range; those that it does not name are not served.
+    /// The address range that this beacon covers. The sender cannot serve addresses in it that `entries` omits.
     package var range: ClosedRange<IPAddress>
     package var entries: [Entry]
 
@@ -33,7 +33,8 @@ package struct Beacon: Hashable, Sendable {
         (self.isPreferred, self.range, self.entries) = (isPreferred, range, entries)
     }
 
-    /// Beacons for all addresses of a family together. `entries` is in ascending order.
+    /// Splits the entries of one family into beacons that together cover the whole address space. The entries must be
+    /// in ascending order.
     package static func all(_ all: [Entry], of family: IPFamily = .v4, isPreferred: Bool) -> [Beacon] {
         let entries = all.filter { $0.address.family == family }
         let starts = Array(stride(from: 0, to: max(1, entries.count), by: entriesMax(family)))

@@ -1,7 +1,7 @@
 // An Ethernet address, and the frames that carry it. No I/O.
 
 package struct LinkAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The lower 48 bits; the first byte is the highest.
+    /// The address in the lower 48 bits, with its first byte as the most significant.
     package let value: UInt64
 
     package static let broadcast = LinkAddress(value: 0xffff_ffff_ffff)
@@ -23,7 +23,7 @@ package struct LinkAddress: Hashable, Comparable, Sendable, CustomStringConverti
     }
 }
 
-/// The head of an Ethernet frame.
+/// The header of an Ethernet frame.
 struct LinkHeader {
     static let bytesCount = 14
     /// Shorter frames are padded by the sender.

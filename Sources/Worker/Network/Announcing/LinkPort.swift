@@ -10,16 +10,17 @@ package struct NetworkDevice: Hashable, Sendable {
     package var link: LinkAddress
 }
 
-/// Owned by one thread.
+/// The raw sockets of one device. Not thread-safe.
 package final class LinkPort {
     /// The limit on the frames that are read in one go, so that a flood does not keep the reader from sending.
     static let framesMax = 2000
     private let device: NetworkDevice
     private let arp: Int32
     private let beacons: Int32
-    /// Neighbour discovery, and the groups to which its questions go; nil until there is an IPv6 address.
+    /// The sockets for IPv6: one receives neighbour discovery frames, and the other holds the multicast memberships.
+    /// They are opened when the first IPv6 address is held.
     private var discovery: (frames: Int32, groups: Int32)?
-    /// How many addresses need each group.
+    /// The number of held addresses in each solicited-node multicast group.
     private var groups: [IPAddress: Int] = [:]
 
     package init(_ device: NetworkDevice) throws(NetlinkError) {
@@ -74,13 +75,13 @@ package final class LinkPort {
     @discardableResult
     package func send(_ frame: [UInt8]) -> Bool { Glibc.send(arp, frame, frame.count, 0) == frame.count }
 
-    /// Hands over the frames that wait.
+    /// Calls `each` for every queued frame, without blocking.
     package func receive(_ each: ([UInt8]) -> Void) {
         var buffer = [UInt8](repeating: 0, count: 2048)
         for descriptor in descriptors {
             for _ in 0..<Self.framesMax {
                 let count = recv(descriptor, &buffer, buffer.count, 0)
-                // A device that went down reports it once; frames may follow.
+                // Continue after ENETDOWN: it is reported once when the device goes down, and more frames may follow.
                 if count < 0 && [EINTR, ENETDOWN].contains(errno) { continue }
                 guard count > 0 else { break }
                 each(Array(buffer[..<count]))
@@ -89,10 +90,10 @@ package final class LinkPort {
     }
 }
 
-/// The devices on which addresses are announced.
+/// Selects the devices on which addresses are announced.
 package enum NetworkDevices {
-    /// Groups addresses by the device that announces them: the one on the address's network, or else the one with the
-    /// node's own address, where a router may route it. Addresses that the node itself has are left out, because the
+    /// Groups addresses by the device that announces them. That is the device on the address's subnet or, failing that,
+    /// the device with `nodeAddress`, where a router may deliver it. The node's own addresses are left out, because the
     /// kernel answers for them.
     package static func carrying(
         _ addresses: Set<IPAddress>, nodeAddress: IPAddress
@@ -103,7 +104,7 @@ package enum NetworkDevices {
         let home = places.first { $0.address == nodeAddress }?.device
         var byIndex: [UInt32: Set<IPAddress>] = [:]
         for address in addresses.subtracting(own) {
-            // A single-address network is a link to one pod.
+            // Skip /32 and /128 networks, which are point-to-point links to pods.
             let near = places.filter { !$0.range.isOneAddress && $0.range.contains(address) }
             let best = near.max { $0.range.prefix < $1.range.prefix }
             if let index = best?.device ?? home { byIndex[index, default: []].insert(address) }

@@ -19,12 +19,12 @@ enum NeighbourDiscovery {
 
     static let allNodes = address([0xff, 2], [1])
 
-    /// The group to which questions for an address go.
+    /// Returns the solicited-node multicast address, to which solicitations for `address` are sent.
     static func group(of address: IPAddress) -> IPAddress {
         Self.address([0xff, 2], [1, 0xff] + address.bytes.suffix(3))
     }
 
-    /// The Ethernet address of a group (RFC 2464 §7).
+    /// Returns the Ethernet address of a multicast group (RFC 2464 §7).
     private static func link(of group: IPAddress) -> LinkAddress {
         LinkAddress([0x33, 0x33] + group.bytes.suffix(4)) ?? .broadcast
     }
@@ -33,7 +33,7 @@ enum NeighbourDiscovery {
         var isReply: Bool
         var source: IPAddress
         var destination: IPAddress
-        /// The address in question.
+        /// The target address, which is being resolved or advertised.
         var subject: IPAddress
 
         init(isReply: Bool, source: IPAddress, destination: IPAddress, subject: IPAddress) {
@@ -59,10 +59,10 @@ enum NeighbourDiscovery {
         }
 
         func frame(from link: LinkAddress, to receiver: LinkAddress) -> [UInt8] {
-            // An advertisement replaces what the receiver knows; one that answers a question says so.
+            // Advertisements set the Override flag (0x20). Replies to a solicitation also set Solicited (0x40).
             let isAnswer = destination != allNodes
             let flags: UInt8 = isReply ? (isAnswer ? 0x60 : 0x20) : 0
-            // The option names the sender's link address (1) or the subject's (2).
+            // The option is the source link-layer address (type 1) or the target link-layer address (type 2).
             let option: [UInt8] = [isReply ? 2 : 1, 1] + link.bytes
             let start: [UInt8] = [isReply ? advertisement : solicitation, 0, 0, 0, flags, 0, 0, 0]
             var body = start + subject.bytes + option
@@ -85,7 +85,8 @@ enum NeighbourDiscovery {
 }
 
 extension NeighbourPacket {
-    /// An advertisement comes from the subject's owner, whatever address it was sent from.
+    /// Parses a neighbour discovery frame. For an advertisement, the target address counts as the sender's address,
+    /// regardless of the packet's IP source.
     init?(discovery frame: [UInt8], from link: LinkAddress) {
         guard let message = NeighbourDiscovery.Message(frame) else { return nil }
         self.init(
@@ -100,7 +101,7 @@ extension NeighbourPacket {
                 subject: targetAddress
             ).frame(from: sender, to: destination)
         }
-        // A machine that checks whether an address is free has none yet: all hear the answer.
+        // Duplicate address detection solicits from the unspecified address, so the reply must go to all nodes.
         let isKnown = targetAddress != IPFamily.v6.zero
         return NeighbourDiscovery.Message(
             isReply: true, source: senderAddress, destination: isKnown ? targetAddress : NeighbourDiscovery.allNodes,

@@ -11,7 +11,7 @@ package struct NeighbourPacket: Hashable, Sendable {
     package var target: LinkAddress
     package var targetAddress: IPAddress
 
-    /// Both addresses are of one family.
+    /// Both IP addresses must be of the same family.
     package init(
         _ operation: Operation, sender: LinkAddress, _ senderAddress: IPAddress, target: LinkAddress,
         _ targetAddress: IPAddress
@@ -34,13 +34,13 @@ package struct NeighbourPacket: Hashable, Sendable {
         senderAddress.family == .v4 ? arpFrame(to: destination) : discoveryFrame(to: destination)
     }
 
-    /// The answer to a request.
+    /// Returns the frame that answers this request with the MAC address `link`.
     package func reply(from link: LinkAddress) -> [UInt8] {
         NeighbourPacket(.reply, sender: link, targetAddress, target: sender, senderAddress).frame(to: sender)
     }
 
-    /// Tells the whole network that `link` has the address now. With ARP, some machines take only requests into their
-    /// tables, others only replies.
+    /// Returns the frames that announce the address at `link`: an unsolicited neighbour advertisement, or gratuitous
+    /// ARP. ARP is sent as both a request and a reply, because some machines learn from only one of them.
     package static func announcement(_ address: IPAddress, at link: LinkAddress) -> [[UInt8]] {
         guard address.family == .v4 else {
             let all = NeighbourDiscovery.allNodes

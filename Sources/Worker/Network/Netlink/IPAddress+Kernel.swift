@@ -6,7 +6,7 @@ import Glibc
 extension IPFamily {
     /// The name of the family's tables and header fields in nftables' scripts.
     package var keyword: String { self == .v4 ? "ip" : "ip6" }
-    /// The kernel's number.
+    /// The kernel's address family constant.
     package var number: Int32 { self == .v4 ? AF_INET : AF_INET6 }
     package var addressBytes: Int { bits / 8 }
     package var addressBits: UInt8 { UInt8(bits) }
@@ -19,19 +19,19 @@ extension IPAddress {
     /// The address as it is written before a port: in brackets if it is IPv6.
     package var host: String { description.bracketed }
 
-    /// Whether the address means something else on each machine or link: unspecified, loopback, link-local, multicast,
-    /// or IPv4 above multicast. No Service and no endpoint may have one.
+    /// Whether the address is unspecified, loopback, link-local, multicast or reserved IPv4 (240.0.0.0/4). No Service
+    /// or endpoint may have such an address, because it does not identify one machine across the network.
     package var isSpecial: Bool {
         if let v4 { return v4 >> 24 == 0 || v4 >> 28 >= 14 || isLoopback || isLinkLocal }
         return isUnspecified || isLoopback || isLinkLocal || isMulticast
     }
 
-    /// The neighbour before it; the lowest address has none and stays.
+    /// The address that is one lower, or the address itself if it is the lowest.
     package var previous: Self { number == 0 ? self : IPAddress(family, number: number - 1) ?? self }
 }
 
 extension CIDR {
-    /// The bytes of the mask: ones for the prefix.
+    /// The netmask as bytes.
     package var mask: [UInt8] {
         (0..<family.addressBytes).map { at in
             let bits = min(8, max(0, prefix - at * 8))
@@ -42,8 +42,8 @@ extension CIDR {
     /// The range in the notation of nftables: a single address has no prefix length.
     package var text: String { isOneAddress ? address.description : description }
 
-    /// Four bytes that no other node's range has: the end of the prefix, since the ranges of nodes differ in 16 bits at
-    /// most. An IPv4 range has its address.
+    /// Four bytes that identify a node's pod CIDR: the address for IPv4, and the last 32 bits of the prefix for IPv6.
+    /// They are unique, because the nodes' CIDRs differ in at most 16 bits.
     var shortName: [UInt8] {
         if isV4 { return address.bytes }
         let end = UInt32(truncatingIfNeeded: address.number >> UInt128(128 - prefix))
@@ -65,6 +65,6 @@ extension Sequence<CIDR> {
         return filter { seen.insert($0.family).inserted }
     }
 
-    /// Whether all of a range lies within one of these.
+    /// Whether `range` lies entirely within one of these CIDRs.
     package func cover(_ range: CIDR) -> Bool { contains { $0.contains(range) } }
 }

@@ -12,8 +12,8 @@ enum InternetChecksum {
         return ~UInt16(sum)
     }
 
-    /// The checksum of a payload with its pseudo header. The IPv4 and IPv6 forms (RFC 9293 §3.1, RFC 8200 §8.1) sum
-    /// alike.
+    /// The checksum of a payload with its pseudo header. One layout serves both families, because the IPv4 and IPv6
+    /// pseudo headers (RFC 9293 §3.1, RFC 8200 §8.1) have the same sum.
     static func of(
         _ body: [UInt8], from source: IPAddress, to destination: IPAddress, protocol number: UInt8
     ) -> UInt16 {

@@ -31,7 +31,7 @@ package final class LinkLosses {
 
     deinit { close(descriptor) }
 
-    /// Whether one of these devices has lost something since the last call.
+    /// Whether one of these devices has lost a route or an address, or has gone down, since the last call.
     package func happened(on devices: Set<UInt32>) -> Bool {
         var (isLost, buffer) = (false, [UInt8](repeating: 0, count: 1 << 16))
         while true {
@@ -47,7 +47,7 @@ package final class LinkLosses {
         }
     }
 
-    /// The devices that lost something by these messages.
+    /// Parses netlink notifications and returns the indexes of the devices that lost a route or address, or went down.
     private static func losses(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
         var found: [UInt32] = []
         let headerBytes = MemoryLayout<nlmsghdr>.size

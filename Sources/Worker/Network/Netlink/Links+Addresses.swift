@@ -11,7 +11,7 @@ extension Links {
         var device: UInt32
         /// Whether the address has a scope beyond the node itself.
         var isWide: Bool
-        /// Whether the address may be given to other machines: it is permanent and unique.
+        /// Whether the address is suitable to publish: it is not temporary, secondary, deprecated or a duplicate.
         var isLasting: Bool
     }
 
@@ -29,7 +29,8 @@ extension Links {
         guard reply.payload.count >= size else { return nil }
         let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ifaddrmsg.self) }
         let attributes = reply.attributes(after: size)
-        // With IPv6, only an address of a link between two machines has both attributes.
+        // Prefer IFA_LOCAL: on a point-to-point link, IFA_ADDRESS is the peer. Other IPv6 addresses have only
+        // IFA_ADDRESS.
         guard let bytes = attributes[UInt16(IFA_LOCAL)] ?? attributes[UInt16(IFA_ADDRESS)],
             let address = IPAddress(bytes: bytes)
         else { return nil }
@@ -59,17 +60,17 @@ extension Links {
         }.first.map(Self.number)
     }
 
-    /// Adds one address as a network of its own. `isLocal`: for programs of the node alone, never the source of packets
-    /// that it masquerades.
+    /// Adds a /32 or /128 address to a device. With `isLocal`, the kernel does not choose it as the source address for
+    /// masquerading.
     func addAddress(_ address: IPAddress, to index: UInt32, isLocal: Bool = false) throws(NetlinkError) {
         let scope = isLocal && address.family == .v4 ? RT_SCOPE_HOST : RT_SCOPE_UNIVERSE
         var request = Self.address(
             Int(RTM_NEWADDR), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), address, index, scope)
         if address.family == .v6 {
-            // The kernel need not ask other machines first: the address is this node's.
+            // Skip duplicate address detection, because the address is known to belong to this node.
             request.attribute(Int(IFA_FLAGS), UInt32(IFA_F_NODAD))
             if isLocal {
-                // IPv6 has no scope for this: an address that is not preferred is no source while there is another.
+                // IPv6 has no host scope, so mark the address as deprecated. The kernel then prefers any other source.
                 let lifetimes = ifa_cacheinfo(ifa_prefered: 0, ifa_valid: .max, cstamp: 0, tstamp: 0)
                 request.attribute(Int(IFA_CACHEINFO), withUnsafeBytes(of: lifetimes) { Array($0) })
             }

@@ -12,7 +12,7 @@ struct LinkRoute: Hashable {
 }
 
 extension Links {
-    /// A permanent neighbour (ARP, neighbour discovery) entry.
+    /// Adds or replaces a permanent neighbour (ARP or NDP) entry.
     func setNeighbour(_ address: IPAddress, mac: [UInt8], on index: UInt32) throws(NetlinkError) {
         try socket.execute(
             Self.neighbour(
@@ -21,8 +21,8 @@ extension Links {
             "set neighbour")
     }
 
-    /// A forwarding entry of a VXLAN device: the MAC is behind the host `destination`, which takes packets with this
-    /// number.
+    /// Adds or replaces a forwarding entry of a VXLAN device: frames for `mac` are sent to the host `destination` with
+    /// the VNI `number`.
     func setForwarding(
         mac: [UInt8], to destination: IPAddress, number: UInt32, on index: UInt32
     ) throws(NetlinkError) {
@@ -67,8 +67,8 @@ extension Links {
         return request
     }
 
-    /// Adds or replaces a route. `origin` marks who set it, so that `routes(origin:)` finds it again. With `isOnLink`,
-    /// the gateway is on the device although no network there contains it.
+    /// Adds or replaces a route. `origin` is the route's protocol number, by which `routes(_:origin:)` finds it again.
+    /// `isOnLink` makes the kernel accept a gateway that is outside the device's subnets.
     func setRoute(_ route: LinkRoute, isOnLink: Bool, origin: UInt8) throws(NetlinkError) {
         try socket.execute(
             Self.route(
@@ -103,7 +103,7 @@ extension Links {
         return request
     }
 
-    /// One family's routes that have this origin and a gateway.
+    /// Lists the routes of one IP family that have a gateway and the protocol number `origin`.
     func routes(_ family: IPFamily, origin: UInt8) throws(NetlinkError) -> [LinkRoute] {
         try dumpRoutes(family, origin) { length, attributes in
             guard let device = attributes[UInt16(RTA_OIF.rawValue)],
@@ -126,7 +126,7 @@ extension Links {
             })
     }
 
-    /// The devices over which IPv6 routers have announced a route.
+    /// Returns the devices that have a route from an IPv6 router advertisement.
     func advertisedRouteDevices() throws(NetlinkError) -> Set<UInt32> {
         Set(try dumpRoutes(.v6, UInt8(RTPROT_RA)) { $1[UInt16(RTA_OIF.rawValue)].map(Self.number) })
     }

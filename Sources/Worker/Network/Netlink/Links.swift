@@ -4,10 +4,10 @@ import API
 import CLinux
 import Glibc
 
-/// The properties with which a VXLAN device was made.
+/// The settings of a VXLAN device. `id` is its VNI.
 struct VXLANDevice: Hashable {
     var id: UInt32
-    /// The device that carries the packets.
+    /// The index of the underlying device, which carries the encapsulated packets.
     var uplink: UInt32
     var local: IPAddress
     var port: UInt16
@@ -35,7 +35,7 @@ struct Links {
         return 1500
     }
 
-    /// The device of that name; nil when there is none, or one of another kind.
+    /// Returns the settings of the VXLAN device with this name, or nil if there is no such VXLAN device.
     func vxlan(_ name: String) throws(NetlinkError) -> VXLANDevice? {
         guard let index = index(of: name) else { return nil }
         for reply in try socket.dump(Self.link(Int(RTM_GETLINK), index), "read \(name)") {
@@ -54,7 +54,7 @@ struct Links {
         return nil
     }
 
-    /// Every VXLAN device of the machine, whoever made it: its name, its number and its port.
+    /// Lists the name, VNI and UDP port of every VXLAN device on the machine, including those of other programs.
     func tunnels() throws(NetlinkError) -> [(name: String, number: UInt32, port: UInt16)] {
         var request = NetlinkRequest(type: Int(RTM_GETLINK), flags: Int(NLM_F_DUMP))
         request.append(structure: ifinfomsg())
@@ -66,7 +66,7 @@ struct Links {
         }
     }
 
-    /// The part that only VXLAN devices have; nil for others.
+    /// Returns the VXLAN-specific attributes of a link, or nil for other kinds of links.
     private static func tunnel(_ link: [UInt16: [UInt8]]) -> [UInt16: [UInt8]]? {
         guard let info = link[UInt16(IFLA_LINKINFO)] else { return nil }
         let kind = NetlinkReply(type: 0, payload: info).attributes(after: 0)
@@ -112,7 +112,7 @@ struct Links {
         try socket.execute(Self.link(Int(RTM_DELLINK), index), "delete link \(index)", ignoring: [ENODEV])
     }
 
-    /// A request about one device; `flags` are set.
+    /// Builds a request for the device `index`. `flags` are interface flags to turn on, such as `IFF_UP`.
     static func link(_ type: Int, _ index: UInt32, flags: UInt32 = 0) -> NetlinkRequest {
         var request = NetlinkRequest(type: type, flags: 0)
         var header = ifinfomsg()

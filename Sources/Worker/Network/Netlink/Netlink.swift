@@ -76,7 +76,7 @@ final class NetlinkSocket {
     private let descriptor: Int32
     private var sequence: UInt32 = 0
 
-    /// `family` is one of the kernel's netlink protocols: routes, or the packet filter's.
+    /// `family` is the netlink protocol: `NETLINK_ROUTE` or `NETLINK_NETFILTER`.
     init(family: Int32 = Int32(NETLINK_ROUTE)) throws(NetlinkError) {
         descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), family)
         guard descriptor >= 0 else { throw NetlinkError(request: "netlink socket", errno: errno) }
@@ -98,7 +98,8 @@ final class NetlinkSocket {
         return replies
     }
 
-    /// Sends a dump request and hands over each reply as it comes: a long answer is never in memory as a whole.
+    /// Sends a dump request and calls `each` for every reply as it arrives, so that a long dump is never held in
+    /// memory.
     func dump(
         _ request: NetlinkRequest, _ what: String, ignoring: [Int32] = [], _ each: (NetlinkReply) -> Void
     ) throws(NetlinkError) {

@@ -5,16 +5,17 @@ import CLinux
 import Glibc
 
 package final class ProbeLink {
-    /// An end of the link, by its device's name.
+    /// An end of the veth pair. The raw value is the device's name.
     package enum End: String, CaseIterable {
-        /// Named like the links of pods: rules may ask for the name.
+        /// The name starts with `veth`, like the links of pods, because firewall rules may match on that prefix.
         case pod = "vethternprobe"
         case world = "tern-probe"
 
         var other: End { self == .pod ? .world : .pod }
     }
 
-    /// How long another process may use the link for a probe. An older link was left by a process that was killed.
+    /// How long to wait for another process's probe to finish. After that, the link is assumed to be left over from a
+    /// killed process and is replaced.
     private static let waitSecondsMax = 3
     /// `VETH_INFO_PEER` of `linux/veth.h`.
     private static let peer = 1
@@ -24,7 +25,7 @@ package final class ProbeLink {
     private let links: Links
     private var devices: [End: NetworkDevice] = [:]
 
-    /// Makes the link, and routes each address to its end. `local` becomes the node's own address.
+    /// Creates the veth pair and routes `pod` and `world` to their ends. `local` is added as an address of the node.
     package init(pod: IPAddress, world: IPAddress, local: IPAddress) throws(NetlinkError) {
         links = try Links()
         try makeDevices()
@@ -46,7 +47,7 @@ package final class ProbeLink {
         }
     }
 
-    /// The devices' names keep two processes from asking at once.
+    /// Creates the veth pair. Its fixed names act as a lock, so that only one process probes at a time.
     private func makeDevices() throws(NetlinkError) {
         for _ in 0..<Self.waitSecondsMax * 20 {
             do { return try links.addPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer) } catch {
@@ -58,19 +59,19 @@ package final class ProbeLink {
         try links.addPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer)
     }
 
-    /// Removes the link with its routes. Nothing happens when there is none.
+    /// Removes the veth pair and its routes, if it exists.
     package static func remove() throws(NetlinkError) {
         let links = try Links()
         if let index = links.index(of: End.pod.rawValue) { try links.delete(link: index) }
     }
 
-    /// The packet arrives at `end`.
+    /// Sends the packet from the opposite end, so that the kernel receives it on `end`.
     package func send(_ packet: ProbePacket, arrivingAt end: End) throws(NetlinkError) {
         guard let sender = devices[end.other], let receiver = devices[end] else { return }
         let file = tern_open_frame_socket(sender.index, ProbePacket.etherType(packet.source.family))
         guard file >= 0 else { throw NetlinkError(request: "open a socket for frames", errno: errno) }
         defer { close(file) }
-        // The queue of a device that has just come up drops its packets for up to a second.
+        // Bypass the qdisc, which drops packets for up to a second after a device has come up.
         var isDirect: Int32 = 1
         setsockopt(file, Self.packetLevel, Self.bypassQueue, &isDirect, socklen_t(MemoryLayout<Int32>.size))
         let frame = packet.frame(from: sender.link, to: receiver.link)
@@ -98,7 +99,7 @@ extension Links {
         try socket.execute(request, "add \(first)")
     }
 
-    /// A route to one address that is on the device itself.
+    /// Adds a route that reaches one address directly on the device, without a gateway.
     fileprivate func setRoute(to address: IPAddress, device: UInt32) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWROUTE), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE))
         var header = rtmsg()

@@ -9,7 +9,7 @@ package struct ProbePacket: Hashable, Sendable {
     package var port: UInt16
     package var isTCP: Bool
 
-    /// Any port that no server of the node listens on.
+    /// An arbitrary port on which no server of the node listens.
     private static let sourcePort: UInt16 = 40_000
     private static let (tcp, udp): (UInt8, UInt8) = (6, 17)
 
@@ -42,7 +42,7 @@ package struct ProbePacket: Hashable, Sendable {
             isTCP
             ? (ports + [0, 0, 0, 1, 0, 0, 0, 0, 0x50, 2, 4, 0], [0, 0]) : (ports + [0, 8], [])
         let sum = InternetChecksum.of(start + [0, 0] + end, from: source, to: destination, protocol: number)
-        // In UDP, 0 means that there is no checksum.
+        // Send a checksum of 0 as 0xffff, because in UDP 0 means that there is no checksum.
         return start + Self.bytes(sum == 0 && !isTCP ? .max : sum) + end
     }
 

@@ -3,7 +3,7 @@
 import CLinux
 import Glibc
 
-/// A chain in a table of any program.
+/// Identifies an nftables chain by family, table and name.
 package struct ChainPlace: Hashable, Sendable {
     /// The family as `nft` writes it.
     package var family: String
@@ -14,8 +14,8 @@ package struct ChainPlace: Hashable, Sendable {
         (self.family, self.table, self.chain) = (family, table, chain)
     }
 
-    /// The nftables name of a family number in `linux/netfilter.h`, a header that conflicts with those of the C
-    /// library.
+    /// Converts an `NFPROTO_*` number to its nftables name. The numbers are written out because `linux/netfilter.h`
+    /// conflicts with the C library's headers.
     static func family(_ number: UInt8) -> String? {
         [1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"][number]
     }
@@ -48,7 +48,7 @@ package struct TraceStep: Hashable, Sendable {
         let verdict = step[UInt16(NFTA_TRACE_VERDICT.rawValue)].flatMap {
             NetlinkReply(type: 0, payload: $0).attributes(after: 0)[UInt16(NFTA_VERDICT_CODE.rawValue)]
         }
-        // The lowest byte, 0 for a drop; above it may stand an error for the sender.
+        // The verdict is in the lowest byte, and `NF_DROP` is 0. The higher bytes may hold an error code.
         isDrop = (step[UInt16(NFTA_TRACE_POLICY.rawValue)] ?? verdict)?.last == 0
     }
 }
@@ -66,13 +66,13 @@ package final class RuleTrace {
     package init() throws(NetlinkError) {
         descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard descriptor >= 0 else { throw NetlinkError(request: "netfilter socket", errno: errno) }
-        // Each rule that counts or logs the packet is a step, and the kernel tells all of them while the packet is
-        // sent.
+        // Enlarge the receive buffer, because the kernel queues all trace events of a packet before any can be read.
         var room = Self.roomBytes
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
         var group = Int32(NFNLGRP_NFTRACE.rawValue)
         let solNetlink: Int32 = 270
-        // An unbound socket would mistake the kernel's messages for its own, and drop them.
+        // Bind the socket so that it gets a port ID. With the ID 0, it would not receive the kernel's multicast
+        // messages.
         var place = sockaddr_nl()
         place.nl_family = sa_family_t(AF_NETLINK)
         let isBound = withUnsafePointer(to: &place) {
@@ -92,7 +92,8 @@ package final class RuleTrace {
 
     deinit { close(descriptor) }
 
-    /// The steps of the packet that passes the chain `start`, up to the one that drops it, or until none follows.
+    /// Returns the trace of the first packet that passes the chain `start`. The trace ends when the packet is dropped,
+    /// or when no further step arrives within `waitMilliseconds`.
     package func follow(from start: ChainPlace) throws(NetlinkError) -> [TraceStep] {
         var steps: [TraceStep] = []
         var packet: UInt32?
