@@ -31,7 +31,7 @@ struct BusWriter {
         }
     }
 
-    /// The length of an array does not count the gap before its first element.
+    /// Writes an array. Its length field excludes the alignment padding before the first element.
     private mutating func write(_ values: [BusValue], _ element: BusType) {
         put(UInt32(0))
         let length = bytes.count - 4

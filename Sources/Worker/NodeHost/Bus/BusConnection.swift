@@ -7,7 +7,7 @@ import System
 final class BusConnection {
     private static let answerMilliseconds: Int32 = 25_000
     private static let lineBytesMax = 1 << 12
-    /// The limit on unread signals; a connection that gets more is given up.
+    /// The limit on queued signals. A call fails if more arrive while it waits for its reply.
     private static let signalsMax = 1 << 10
 
     private let socket: Int32
@@ -104,12 +104,12 @@ final class BusConnection {
 
     // MARK: messages
 
-    /// Calls the bus itself.
+    /// Calls a method of the message bus itself (`org.freedesktop.DBus`).
     func callBus(_ member: String, _ arguments: BusValue...) throws -> [BusValue] {
         try call("org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", member, arguments)
     }
 
-    /// The reply's arguments.
+    /// Calls a method and returns the arguments of its reply.
     func call(
         _ destination: String, _ path: String, _ interface: String, _ member: String, _ arguments: [BusValue] = []
     ) throws -> [BusValue] {

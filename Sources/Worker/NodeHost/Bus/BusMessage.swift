@@ -1,5 +1,5 @@
-// Messages of D-Bus: calls, replies, errors and signals. No I/O. Lengths come from another process: every one is
-// checked before it is used.
+// Encodes and decodes D-Bus messages: calls, replies, errors and signals. Lengths come from another process, so each is
+// checked before use. No I/O.
 
 package struct BusMessage: Sendable, Equatable {
     package enum Kind: UInt8, Sendable {
@@ -29,7 +29,7 @@ package struct BusMessage: Sendable, Equatable {
     package var kind: Kind
     package var serial: UInt32
     package var fields: [Field: BusValue]
-    /// The arguments as they came, to be read by `arguments`.
+    /// The encoded arguments, which `arguments()` decodes.
     private var body: [UInt8]
 
     package init(_ kind: Kind, serial: UInt32, _ fields: [Field: BusValue], _ arguments: [BusValue] = []) {

@@ -1,9 +1,9 @@
-// Types and values in messages of D-Bus, as far as the kubelet needs them. No I/O. Signatures come from another
-// process: unknown types and ones that are nested too deep are refused.
+// The D-Bus types and values that the kubelet needs. Signatures come from another process, so unknown types and
+// excessive nesting are rejected. No I/O.
 
 package struct BusError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String
-    /// The error's name on the bus, as `org.freedesktop.systemd1.UnitExists`; empty for errors of this side.
+    /// The D-Bus error name, such as `org.freedesktop.systemd1.UnitExists`; empty for a local error.
     package var name = ""
     package init(_ description: String, name: String = "") { (self.description, self.name) = (description, name) }
 }
@@ -14,7 +14,7 @@ package indirect enum BusType: Sendable, Equatable {
     case array(BusType)
     case structure([BusType])
 
-    /// How deep types and values may be nested; the specification allows more than anybody sends.
+    /// The maximum nesting depth. It is lower than the specification's, but more than real messages use.
     static let depthMax = 16
 
     private static let simple: [(code: UInt8, type: BusType)] = [
@@ -34,7 +34,7 @@ package indirect enum BusType: Sendable, Equatable {
         }
     }
 
-    /// A value begins at a multiple of so many bytes.
+    /// The alignment of a value of this type, in bytes.
     var alignment: Int {
         switch self {
         case .byte, .signature, .variant: 1
@@ -43,7 +43,7 @@ package indirect enum BusType: Sendable, Equatable {
         }
     }
 
-    /// All types of a signature.
+    /// Parses a signature into its complete types.
     package static func parse(_ signature: String) throws(BusError) -> [BusType] {
         var rest = Array(signature.utf8)[...]
         var types: [BusType] = []
@@ -77,10 +77,10 @@ package enum BusValue: Sendable, Equatable {
     case string(String)
     case path(String)
     case signature(String)
-    /// The number of a file descriptor that comes beside the message.
+    /// The index of a file descriptor that is passed along with the message.
     case file(UInt32)
     indirect case variant(BusValue)
-    /// All elements are of the type.
+    /// An array with its element type, which is needed even if the array is empty.
     case array(BusType, [BusValue])
     case structure([BusValue])
 

@@ -6,16 +6,16 @@ package struct CloudPlace: Sendable, Equatable {
     package static let uninitialized = "node.cloudprovider.kubernetes.io/uninitialized"
     static let addressAnnotation = "alpha.kubernetes.io/provided-node-ip"
 
-    /// A cloud controller initialises the node (`--cloud-provider external`).
+    /// Whether a cloud controller initializes the node (`--cloud-provider external`).
     package var hasController = false
     /// The node's ID at the cloud provider; if empty, the cloud controller looks it up.
     package var providerID = ""
-    /// An operator chose the node's addresses: the controller must keep them.
+    /// Whether the operator has set the node's addresses, which the controller must then keep.
     package var isAddressChosen = false
 
     package init() {}
 
-    /// Taints with which a new node begins.
+    /// The taints with which the Node is registered.
     package var taints: [(key: String, value: String, effect: String)] {
         hasController ? [(Self.uninitialized, "true", "NoSchedule")] : []
     }
@@ -24,7 +24,7 @@ package struct CloudPlace: Sendable, Equatable {
         hasController && isAddressChosen ? [Self.addressAnnotation: addresses.joined(separator: ",")] : [:]
     }
 
-    /// Whether the controller has taken the node in: its addresses are the controller's from then on.
+    /// Whether the cloud controller has initialized the Node. From then on it manages the Node's addresses.
     package func owns(_ node: JSON) -> Bool {
         hasController
             && !(node["spec", "taints"]?.elements ?? []).contains { $0["key"]?.string == Self.uninitialized }

@@ -1,8 +1,8 @@
-// How much of a node's memory and disks must stay free. Defaults are upstream's for Linux.
+// The hard eviction thresholds: how much memory and disk must stay free. The defaults are those of Kubernetes on Linux.
 import API
 
 package struct EvictionThresholds: Sendable, Equatable {
-    /// Bytes, or a share of the whole.
+    /// A threshold, as an absolute amount or as a percentage of the capacity.
     package enum Amount: Sendable, Equatable {
         case bytes(Int64)
         case percent(Double)
@@ -15,7 +15,7 @@ package struct EvictionThresholds: Sendable, Equatable {
         }
     }
 
-    /// The signals, named as in upstream's flag.
+    /// The eviction signals. The raw values are their names in `--eviction-hard`.
     package enum Signal: String, Sendable, CaseIterable {
         case memory = "memory.available"
         case nodeFS = "nodefs.available"
@@ -24,7 +24,7 @@ package struct EvictionThresholds: Sendable, Equatable {
         case imageInodes = "imagefs.inodesFree"
         case processes = "pid.available"
 
-        /// The resource as messages call it.
+        /// The resource's name in eviction messages.
         package var resource: String {
             switch self {
             case .memory: "memory"

@@ -1,5 +1,5 @@
-// Everything that decides how a kubelet works, as one value. Read from flags and files by the executable only.
-// Defaults are upstream's where it has them. It must never read the environment itself.
+// All settings of a kubelet. The executable builds this value from flags and files; the kubelet itself never reads the
+// environment. Defaults match Kubernetes' where it has them.
 import API
 import CRI
 import NetPKI
@@ -26,11 +26,11 @@ package struct KubeletConfiguration: Sendable {
     package var clusterDomain = "cluster.local"
     package var allowedSysctls = AllowedSysctls()
     package var resolvConf = "/etc/resolv.conf"
-    /// The real resolvers where `resolvConf` names a stub on this machine that pods cannot reach (systemd-resolved).
+    /// The file with the upstream resolvers, used if `resolvConf` lists only the local stub of systemd-resolved.
     package var resolvedConf = "/run/systemd/resolve/resolv.conf"
     package var hostsFile = "/etc/hosts"
     package var cgroupMount = "/sys/fs/cgroup"
-    /// Pods' groups are in `<cgroupRoot>/kubepods`.
+    /// The pods' cgroups are created under `<cgroupRoot>/kubepods`.
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
     /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
@@ -40,13 +40,13 @@ package struct KubeletConfiguration: Sendable {
     package var systemd = SystemdUnits()
     /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
-    /// Labels beside `kubernetes.io/{hostname,os,arch}`, which the node gets where it lacks them.
+    /// Labels to add to the Node unless it already has them, in addition to `kubernetes.io/{hostname,os,arch}`.
     package var labels: [String: String] = [:]
     /// The taints that the Node gets when it is created.
     package var taints: [(key: String, value: String, effect: String)] = []
     /// The CPUs that are never assigned exclusively; nil if containers of all pods share all CPUs.
     package var reservedProcessors: CPUSet?
-    /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
+    /// The settings of the topology manager and the memory manager.
     package var topology = TopologySettings()
     package var swapBehavior = SwapBehavior.noSwap
     package var registersNode = true
@@ -57,7 +57,7 @@ package struct KubeletConfiguration: Sendable {
     package var cloud = CloudPlace()
     /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
-    /// Containers that name no seccomp profile get the runtime's.
+    /// Whether containers without a seccomp profile get `RuntimeDefault`.
     package var hasSeccompDefault = false
     package var version = ProgramBuild.version
     /// The commit that this program reports; nil if it is unknown.
@@ -68,7 +68,7 @@ package struct KubeletConfiguration: Sendable {
     package var statusReportEvery: Nanoseconds = .seconds(300)
     package var relistEvery: Nanoseconds = .seconds(1)
     package var housekeepingEvery: Nanoseconds = .seconds(10)
-    /// User and group ids for pods with user namespaces of their own.
+    /// The pool of user and group IDs for pods with their own user namespace.
     package var userIDs = UserRanges.everything
     /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
@@ -81,7 +81,7 @@ package struct KubeletConfiguration: Sendable {
     package var programs = ProgramRunner.none
     /// A directory with manifests of static pods, or a single manifest, if any.
     package var staticPodDirectory: String?
-    /// The logs of this process, whose parts are shown as pods.
+    /// The worker's own logs, which are served as the logs of the pods that represent its built-in components.
     package var ownLogs: ComponentLogs?
     /// A URL that serves manifests of static pods, if any.
     package var staticPodURL: String?
@@ -103,7 +103,7 @@ package struct KubeletConfiguration: Sendable {
 }
 
 extension KubeletConfiguration {
-    /// The sources of static pods that will report.
+    /// The configured sources of static pods.
     package var manifestSources: Set<ManifestSource> {
         Set([staticPodDirectory.map { _ in .file }, staticPodURL.map { _ in .http }].compactMap(\.self))
     }

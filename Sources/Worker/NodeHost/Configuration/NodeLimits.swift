@@ -8,11 +8,11 @@ package struct NodeLimits: Sendable, Equatable {
     /// The resources reserved for the machine's own programs. `kubeReserved` is for the worker and its runtime.
     package var systemReserved = ReservedAmounts()
     package var kubeReserved = ReservedAmounts()
-    /// The reserved CPU if specific CPUs were listed. It then replaces the CPU amounts above.
+    /// The reserved CPU if `--reserved-cpus` lists specific CPUs. It then replaces the CPU amounts above.
     package var reservedMilliCPU: Int64?
     package var containerLogBytesMax: Int64 = 10 << 20
     package var containerLogFilesMax = 5
-    /// Unused images are removed when their disk is fuller than the upper limit, until it is below the lower one.
+    /// Image garbage collection starts when disk usage reaches the high threshold, and stops at the low one.
     package var imageGCHighPercent = 85
     package var imageGCLowPercent = 80
 
@@ -20,8 +20,8 @@ package struct NodeLimits: Sendable, Equatable {
 }
 
 extension MachineFacts {
-    /// Sets the amounts that pods cannot request: the reserved ones plus the eviction thresholds. `processors`, if
-    /// given, are the whole CPU reservation.
+    /// Sets the amounts that are not allocatable: the reserved resources plus the eviction thresholds. If `processors`
+    /// is given, their number replaces the reserved CPU amounts.
     package mutating func reserve(_ limits: NodeLimits, processors: CPUSet?, _ thresholds: EvictionThresholds) {
         reserved = limits.systemReserved + limits.kubeReserved
         reservedMilliCPU =

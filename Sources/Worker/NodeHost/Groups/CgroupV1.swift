@@ -83,7 +83,7 @@ struct CgroupV1: CgroupLayout {
         usage.outOfMemoryKills = GroupFile.table(path + "/memory.oom_control")["oom_kill"] ?? 0
     }
 
-    /// Lines `8:0 Read 4096`.
+    /// Reads the I/O counters from lines such as `8:0 Read 4096`.
     private func disks(_ path: String) -> [GroupUsage.Disk] {
         var disks: [String: GroupUsage.Disk] = [:]
         for (file, isBytes) in [("io_service_bytes", true), ("io_serviced", false)] {

@@ -13,7 +13,7 @@ struct CgroupV2: CgroupLayout {
     func processes(_ group: String) -> String { mount + group }
 
     func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
-        // Many kernels have no controller for huge pages.
+        // Enable the hugetlb controller only if it exists; many kernels lack it.
         let hasPages = try Files.text(directory + "/cgroup.controllers").split(separator: " ").contains {
             $0.hasPrefix("hugetlb")
         }
@@ -67,7 +67,7 @@ struct CgroupV2: CgroupLayout {
     private func readMemory(_ path: String, _ usage: inout GroupUsage) {
         let stat = GroupFile.table(path + "/memory.stat")
         let events = GroupFile.table(path + "/memory.events")
-        // The root group has no file for the sum.
+        // The root cgroup has no `memory.current`, so add up its anonymous and file memory.
         usage.memoryBytes =
             GroupFile.number(path + "/memory.current") ?? (stat["anon"] ?? 0) &+ (stat["file"] ?? 0)
         usage.inactiveFileBytes = stat["inactive_file"] ?? 0
@@ -84,7 +84,7 @@ struct CgroupV2: CgroupLayout {
         usage.outOfMemoryKills = events["oom_kill"] ?? 0
     }
 
-    /// Lines `8:0 rbytes=1 wbytes=2 rios=3 wios=4`.
+    /// Reads the I/O counters from lines such as `8:0 rbytes=1 wbytes=2 rios=3 wios=4`.
     private func disks(_ path: String) -> [GroupUsage.Disk] {
         GroupFile.lines(path + "/io.stat").compactMap { line in
             guard let device = line.first else { return nil }

@@ -7,11 +7,11 @@ import System
 extension Cgroups {
     /// Moves the processes in the root cgroup into a child, so that pods can get controllers. Returns the errors.
     package func clearTop() -> [FileError] {
-        // The machine's real top has no `cgroup.type`, and neither has version 1.
+        // Only the root of a container's cgroup namespace has `cgroup.type`; the real root and cgroup v1 do not.
         guard Files.exists(mount + "/cgroup.type") else { return [] }
         do throws(FileError) {
             try Files.makeDirectory(mount + "/host")
-            // A process may have a new child while it is moved; the next round finds it.
+            // Repeat, because a process may fork while it is being moved.
             for _ in 0..<10 {
                 // Processes of other pid namespaces show as 0 and cannot be moved from here.
                 let pids = try Files.text(mount + "/cgroup.procs").split(separator: "\n").filter { $0 != "0" }

@@ -2,7 +2,7 @@
 import System
 
 extension Cgroups {
-    /// Runs `body` on its own thread, a few at a time: systemd does one thing after the other anyway.
+    /// Runs `body` on a separate thread. Only a few run at once, because systemd serializes its work anyway.
     package func wait<Value: Sendable>(
         _ group: String, _ body: @escaping @Sendable (Cgroups) throws -> Value
     ) async throws -> Value {

@@ -8,16 +8,16 @@ import System
 
 /// One version of the kernel's cgroup interface: the paths of cgroups and the meaning of their files. It only reads.
 protocol CgroupLayout: Sendable {
-    /// The directories below which every group exists.
+    /// The mount points of the hierarchies in which every cgroup is created.
     var hierarchies: [String] { get }
-    /// The directory in which a group's processes are listed.
+    /// Returns the directory whose `cgroup.procs` lists the cgroup's processes.
     func processes(_ group: String) -> String
-    /// Paths and values that put limits in place; a limit that is nil in `resources` is left out.
+    /// Returns the files and values that apply the limits. A limit of 0 is left unchanged.
     func limits(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)]
-    /// The values to be written so that groups may be made below `directory`.
+    /// Returns the files and values to write before child cgroups can be created in `directory`.
     func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)]
     func usage(_ group: String) -> GroupUsage?
-    /// The file with the limit of a group's memory in bytes; it has no number, or a huge one, without a limit.
+    /// Returns the file with the cgroup's memory limit in bytes. Without a limit, it holds `max` or a huge number.
     func memoryLimitFile(_ group: String) -> String
 }
 
@@ -35,7 +35,7 @@ package struct Cgroups: Sendable {
 
     package var isVersion2: Bool { layout is CgroupV2 }
 
-    /// Whether a group has a file of version 2: some depend on how the kernel was built and started.
+    /// Whether a cgroup has this cgroup v2 file. Some files depend on the kernel's build and boot options.
     package func has(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
 
     /// Creates the cgroup with its parents and sets the limits. Returns the kernel's errors; throws if systemd does not
@@ -49,8 +49,8 @@ package struct Cgroups: Sendable {
         return problems + write(layout.limits(group, resources))
     }
 
-    /// systemd creates no directories for controllers that it does not know, so these are created like those of any
-    /// other cgroup.
+    /// Has systemd create the slice and its missing parents. `make` then adds the directories for controllers that
+    /// systemd does not manage.
     private func startSlices(_ group: String, _ resources: ContainerResources) throws {
         guard Self.unit(group) != nil else { return }
         var (parent, path) = ("-.slice", "")
@@ -64,7 +64,7 @@ package struct Cgroups: Sendable {
         }
     }
 
-    /// The unit of systemd that has the group; nil for a group that the kubelet makes itself.
+    /// Returns the name of the cgroup's systemd slice, or nil if systemd does not manage the cgroup.
     private static func unit(_ group: String) -> String? {
         let name = Files.lastComponent(group)
         return name.hasSuffix(".slice") ? name : nil
@@ -75,7 +75,7 @@ package struct Cgroups: Sendable {
     private func makeOne(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError) {
         var path = hierarchy
         for part in group.split(separator: "/") {
-            // A refusal is only noted here: without the controller, writing a limit fails later, too.
+            // Collect errors and continue, because a missing controller only means that its limits cannot be set.
             problems += write(try layout.preparation(path))
             path += "/" + part
             try Files.makeDirectory(path)
@@ -99,12 +99,12 @@ package struct Cgroups: Sendable {
         return problems
     }
 
-    /// Removes the group and the groups below it, for a pod whose containers the runtime has removed. A process that is
-    /// still inside lost its container when the runtime was killed: it gets SIGKILL, and the next call removes the
-    /// group. Throws when systemd does not end the group.
+    /// Removes a pod's cgroup and its children, after the runtime has removed the containers. Any remaining process is
+    /// a leftover from a killed runtime; it gets SIGKILL, and a later call completes the removal. Returns the kernel's
+    /// errors, and throws if systemd fails to stop the slice.
     package func remove(_ group: String) throws -> [FileError] { try remove(group, endsProcesses: true) }
 
-    /// Removes a group in which no process is, here or below; leaves any other one alone.
+    /// Removes a cgroup only if neither it nor any descendant has a process.
     package func removeIfUnused(_ group: String) throws {
         guard exists(group), try !hasProcesses(layout.processes(group)) else { return }
         if let problem = try remove(group, endsProcesses: false).first { throw problem }
@@ -112,7 +112,7 @@ package struct Cgroups: Sendable {
 
     private func remove(_ group: String, endsProcesses: Bool) throws -> [FileError] {
         if let unit = Self.unit(group), exists(group) {
-            // systemd would signal each process and wait for it.
+            // Kill the processes first, because systemd would send each a SIGTERM and wait for it.
             if endsProcesses { try killTree(layout.processes(group)) }
             try units.stop(unit)
         }
@@ -158,10 +158,10 @@ package struct Cgroups: Sendable {
 
     // MARK: reading
 
-    /// The usage of a group and those below it; nil when there is no such group.
+    /// Returns the usage of a cgroup including its descendants, or nil if it does not exist.
     package func usage(_ group: String) -> GroupUsage? { layout.usage(group) }
 
-    /// The limit of a group's memory in bytes; nil without one.
+    /// Returns the cgroup's memory limit in bytes. Without a limit it is nil (v2) or a huge number (v1).
     package func memoryLimit(_ group: String) -> Int64? { GroupFile.number(layout.memoryLimitFile(group)) }
 
     /// The cgroup of one of the pod's containers. Each runtime names it differently.
@@ -173,8 +173,8 @@ package struct Cgroups: Sendable {
         return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
     }
 
-    /// The group that counts a process's memory, from the text of its `/proc/<pid>/cgroup`. nil for the top, whose
-    /// figures are the whole machine's, and for a group outside this cgroup namespace.
+    /// Extracts a process's memory cgroup from the text of `/proc/<pid>/cgroup`. Returns nil for the root cgroup, whose
+    /// usage is that of the whole machine, and for a cgroup outside this cgroup namespace.
     package func group(listedIn text: String) -> String? {
         for line in text.split(separator: "\n") {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
@@ -186,7 +186,7 @@ package struct Cgroups: Sendable {
         return nil
     }
 
-    /// A process of the group, or of one right below it, where crun puts them; nil when there is none.
+    /// Returns the ID of any process in the cgroup or in a direct child, where crun puts them; nil if there is none.
     package func firstProcess(_ group: String) -> Int? {
         do throws(FileError) {
             let path = layout.processes(group)

@@ -5,12 +5,12 @@ import CRI
 import Pods
 
 package struct DriverFinding: Sendable {
-    /// The runtime's configuration may change while the worker runs.
+    /// How often the runtime is asked again, because its configuration may change while the worker runs.
     package static let askEvery: Nanoseconds = .seconds(30)
-    /// An error from runc counts for this long; after that, new pods may try again.
+    /// How long an error that shows a wrong driver keeps the node NotReady. After that, new pods may try again.
     package static let refusalCounts: Nanoseconds = .seconds(600)
 
-    /// The operator's choice, for runtimes that do not say.
+    /// The driver from `--cgroup-driver`, for runtimes that do not report one.
     private let configured: GroupDriver?
     private let hasSystemd: Bool
     package private(set) var driver: GroupDriver?
@@ -25,7 +25,8 @@ package struct DriverFinding: Sendable {
 
     package func isDue(now: Nanoseconds) -> Bool { askedAt.map { now &- $0 >= Self.askEvery } ?? true }
 
-    /// Records the runtime's answer. If it is nil, the driver stays unchanged, because a change restarts all pods.
+    /// Records the driver that the runtime reported. If it reported none, a known driver is kept, because a change
+    /// would restart all pods.
     package mutating func answered(_ answer: GroupDriver?, now: Nanoseconds) {
         askedAt = now
         isGuess = answer == nil && configured == nil && (driver == nil || isGuess)
@@ -34,13 +35,15 @@ package struct DriverFinding: Sendable {
         driver = found
     }
 
-    /// The runtime was away and may have another configuration now.
+    /// Records that the runtime was unreachable. It is asked again next time, because its configuration may have
+    /// changed.
     package mutating func wasAway() { askedAt = nil }
 
-    /// The default handler started a pod.
+    /// Records that the default handler has started a sandbox, which confirms the driver.
     package mutating func accepted() { refusal = nil }
 
-    /// Takes the error of a pod's start by the default handler. `group`: the pod's, which no other pod's error names.
+    /// Records a sandbox error from the default handler if it shows that the runtime expects systemd cgroups. The
+    /// message must name the pod's cgroup, `group`, so that other errors are not mistaken for it.
     package mutating func refused(_ message: String, group: String, now: Nanoseconds) {
         guard message.contains("slice:prefix:name"), message.contains(group) else { return }
         refusal = (message, now)

@@ -1,5 +1,5 @@
-// The usage of a cgroup, in the same terms for both versions of the kernel's interface, and the reading of its files. A
-// file that is not there gives no figure: controllers differ between machines.
+// The resource usage of a cgroup in one form for v1 and v2, and helpers that read cgroup files. A missing file is not
+// an error, because controllers differ between machines.
 import System
 
 /// The resource usage of a cgroup. Counters accumulate from its creation.
@@ -42,7 +42,7 @@ package struct GroupUsage: Sendable, Equatable {
 
     package init() {}
 
-    /// The working set: memory in use without the inactive part of the page cache, as upstream counts it.
+    /// The working set, as Kubernetes defines it: the memory in use minus the inactive page cache.
     package var workingSetBytes: Int64 { max(0, memoryBytes &- inactiveFileBytes) }
 }
 
@@ -57,12 +57,12 @@ enum GroupFile {
 
     static func number(_ path: String) -> Int64? { text(path).flatMap { Int64($0.prefix { $0 != "\n" }) } }
 
-    /// The words of each line.
+    /// Returns each line of a file, split into words.
     static func lines(_ path: String) -> [[Substring]] {
         (text(path) ?? "").split(separator: "\n").map { $0.split(separator: " ") }
     }
 
-    /// Lines `name value`.
+    /// Parses a file with lines of the form `name value`.
     static func table(_ path: String) -> [String: Int64] {
         var table: [String: Int64] = [:]
         for line in lines(path) where line.count == 2 { table[String(line[0])] = Int64(line[1]) }

@@ -16,19 +16,19 @@ package final class QualityGroups: Sendable {
     /// The memory limit of all pods together. It leaves the reserved memory to the machine's other programs.
     private let memoryBytesMax: Int64
     private let processesMax: Int64
-    /// The state in place; it is written under the lock, so that the last one stays.
+    /// The shares that were last applied. The lock is held while they are applied, so that updates cannot interleave.
     private let shares = Mutex<Shares?>(nil)
 
     package init(cgroups: Cgroups, machine: MachineFacts) {
         self.cgroups = cgroups
         let reserved = machine.reserved
         milliCPU = max(0, machine.milliCPU - reserved.milliCPU)
-        // This also removes a limit from an earlier start.
+        // Without a reservation, use -1, which also removes a limit from an earlier start.
         memoryBytesMax = reserved.memoryBytes > 0 ? max(1, machine.memoryBytes - reserved.memoryBytes) : -1
         processesMax = max(1, machine.processesMax - reserved.processes)
     }
 
-    /// Does not wait for a change that is in progress: systemd may take long.
+    /// Whether these shares are already applied. It returns false instead of waiting for a slow update in progress.
     package func isShared(burstable amount: Int64, _ groups: PodGroups) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }

@@ -24,10 +24,10 @@ package final class RuntimeGroups: Sendable {
         }
     }
 
-    /// Why no pod can start.
+    /// The reason why the cgroup driver prevents pods from starting, if any.
     package var problem: String? { finding.withLock { $0?.problem(now: Clock.steady()) } }
 
-    /// The places for a new pod. Throws while the driver is unknown.
+    /// Returns the cgroup layout for a new pod. Throws if the driver cannot be determined.
     package func current() async throws -> PodGroups {
         if let known { return known }
         try await look()
@@ -35,12 +35,12 @@ package final class RuntimeGroups: Sendable {
         return known
     }
 
-    /// The places of a pod that has a sandbox already.
+    /// Returns the cgroup layout with which an existing sandbox was created.
     package func places(of sandbox: Sandbox) -> PodGroups {
         PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
     }
 
-    /// Asks the runtime, unless it answered recently.
+    /// Asks the runtime for its cgroup driver, unless it has answered recently.
     package func look() async throws(RuntimeError) {
         guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
         let answer = try await runtime.groupDriver()

@@ -14,14 +14,15 @@ package struct UnitProperty: Sendable, Equatable {
 }
 
 package enum SliceProperties {
-    /// systemd keeps a quota as whole hundredths of a CPU.
+    /// systemd stores a CPU quota in whole percent of one CPU, that is, in steps of this many microseconds per second.
     private static let quotaStep: Int64 = 10_000
     private static let microseconds: Int64 = 1_000_000
 
-    /// The properties of a slice beside its limits. `parent`: the slice in which it stands.
+    /// Returns the properties of a new slice, apart from its limits. `parent` is the name of its parent slice.
     package static func new(in parent: String) -> [UnitProperty] {
         let accounts = ["MemoryAccounting", "CPUAccounting", "IOAccounting", "TasksAccounting"]
-        // Without the default dependencies the slice lives until the kubelet ends it, also during a shutdown.
+        // Disable the default dependencies, so that systemd does not stop the slice before the kubelet during a
+        // shutdown.
         return [
             UnitProperty("Description", .string("Kubernetes pods")),
             UnitProperty("Wants", .array(.string, [.string(parent)])),
@@ -29,7 +30,7 @@ package enum SliceProperties {
         ] + accounts.map { UnitProperty($0, .bool(true)) }
     }
 
-    /// A limit that `resources` leaves as it is has no property.
+    /// Returns the properties for the limits in `resources`. A limit of 0 means unchanged and gets no property.
     package static func limits(_ resources: ContainerResources, isVersion2: Bool) -> [UnitProperty] {
         func amount(_ value: Int64) -> BusValue { .long(value < 0 ? .max : UInt64(value)) }
         var properties: [UnitProperty] = []
@@ -50,8 +51,8 @@ package enum SliceProperties {
         return properties
     }
 
-    /// The CPU quota in microseconds per second, rounded up so that the containers inside get their own in full; -1 for
-    /// no limit.
+    /// Returns the CPU quota in microseconds per second, or -1 for no limit. It is rounded up, so that the containers
+    /// in the slice get their full quotas.
     private static func quota(_ resources: ContainerResources) -> Int64 {
         guard resources.cpuQuota > 0 else { return -1 }
         let period = resources.cpuPeriod > 0 ? resources.cpuPeriod : Resources.cpuPeriodMicroseconds

@@ -11,7 +11,7 @@ package struct SystemdUnits: Sendable {
 
     /// The socket of the system's message bus.
     package var bus: String
-    /// systemd's own socket, which serves on machines without a message bus.
+    /// systemd's private socket, which is used on machines without a message bus.
     package var ownSocket: String
 
     package init(bus: String = "/run/dbus/system_bus_socket", ownSocket: String = "/run/systemd/private") {
@@ -21,7 +21,7 @@ package struct SystemdUnits: Sendable {
     /// Whether systemd runs this machine.
     package static var isRunning: Bool { Files.isRealDirectory("/run/systemd/system") }
 
-    /// Starts a unit that has no file. One that is there already gets the properties in `changes`.
+    /// Starts a transient unit. If the unit already exists, only the properties in `changes` are updated.
     func start(_ unit: String, _ properties: [UnitProperty], changes: [UnitProperty]) throws {
         do {
             try run(
@@ -32,18 +32,18 @@ package struct SystemdUnits: Sendable {
                 ])
         } catch let error as BusError where error.name == "org.freedesktop.systemd1.UnitExists" {
             try set(unit, changes)
-            // It may have ended meanwhile.
+            // Start the unit too, because it may have stopped in the meantime.
             try run("StartUnit", unit, [.string("replace")])
         }
     }
 
-    /// Changes properties until the next start of the machine.
+    /// Changes a unit's properties. The change lasts until the next reboot.
     func set(_ unit: String, _ properties: [UnitProperty]) throws {
         guard !properties.isEmpty else { return }
         _ = try call(connect().connection, "SetUnitProperties", unit, [.bool(true), Self.argument(properties)])
     }
 
-    /// Ends a unit with everything in it. One that is not there has ended.
+    /// Stops a unit and all its processes. A missing unit is not an error.
     package func stop(_ unit: String) throws {
         do {
             try run("StopUnit", unit, [.string("replace")])
@@ -72,11 +72,11 @@ package struct SystemdUnits: Sendable {
         try connection.call(Self.service, Self.path, Self.manager, member, [.string(unit)] + arguments)
     }
 
-    /// Makes a call that begins a job, and waits until the job has ended.
+    /// Calls a method that starts a systemd job, and waits until the job has finished.
     private func run(_ member: String, _ unit: String, _ arguments: [BusValue]) throws {
         let (connection, isBus) = try connect()
         if isBus {
-            // The bus guarantees that the signal comes from systemd.
+            // Subscribe to `JobRemoved` first. Matching on the sender ensures that the signal comes from systemd.
             _ = try connection.callBus(
                 "AddMatch",
                 .string(
@@ -91,7 +91,7 @@ package struct SystemdUnits: Sendable {
             guard let signal = try connection.signal(milliseconds: milliseconds),
                 signal.fields[.member] == .string("JobRemoved")
             else { continue }
-            // Number, path, unit and result of the job.
+            // The signal's arguments are the job's ID, path, unit and result.
             let facts = try signal.arguments()
             guard facts.count > 3, facts[1] == .path(job) else { continue }
             guard facts[3].text == "done" else {

@@ -9,7 +9,8 @@ enum LogArchive {
     static let ending = ".gz"
     /// The suffix of a file that is still being written.
     static let unfinished = ".tmp"
-    /// A log of any size takes this much memory. Each piece is whole in gzip's format, which may follow each other.
+    /// The log is compressed in pieces of this size, which bounds the memory use. Each piece is a complete gzip member,
+    /// and the format allows members to be concatenated.
     private static let pieceBytes = 1 << 20
 
     static func compress(_ name: String, in folder: TenantDirectory) throws {

@@ -1,13 +1,13 @@
-// Opens the log of a container and reads its end backwards, in blocks, so that `--tail` does not read gigabytes.
-// Blocking. Used by the log server and for termination messages. It must never hold more of the file than it was asked
-// for. Pods may write to the folder of all logs (`hostPath: /var/log`): what they put in a log's place is not read.
+// Opens a container's log and reads its end, for the log endpoint and for termination messages. It searches backwards
+// in blocks, so that `--tail` does not read gigabytes. A pod with `hostPath: /var/log` could replace a log with a link
+// or a device; such files are refused. The calls block.
 import Glibc
 import System
 
 package enum LogFile {
     private static let blockBytes = 16384
 
-    /// The directory with a container's logs. Neither it nor the pod's directory above it may be a link.
+    /// Opens the directory that contains the log `path`. Neither that directory nor its parent may be a symbolic link.
     package static func folder(of path: String) throws(FileError) -> TenantDirectory {
         let own = Files.parent(of: path)
         let all = Files.parent(of: Files.parent(of: own))
@@ -37,12 +37,12 @@ package enum LogFile {
         return newline.map { $0 + 1 } ?? 0
     }
 
-    /// The offset after the last complete line. A size that was read during a write may lie within a line.
+    /// Returns the offset after the last complete line. `size` may end in the middle of a line that is being written.
     package static func endOfLines(_ file: OpenFile, size: Int64) throws(FileError) -> Int64 {
         try lastNewline(file, size) { _ in true }.map { $0 + 1 } ?? 0
     }
 
-    /// The last newline below `size` that is wanted, searched backwards.
+    /// Searches backwards from `size`, and returns the offset of the first newline that `isWanted` accepts.
     private static func lastNewline(
         _ file: OpenFile, _ size: Int64, where isWanted: (Int64) -> Bool
     ) throws(FileError) -> Int64? {
@@ -60,7 +60,7 @@ package enum LogFile {
         return nil
     }
 
-    /// The last lines without their newlines, at most `bytesMax` bytes of the file.
+    /// Returns the last `count` lines without their newlines, limited to the file's last `bytesMax` bytes.
     package static func lastLines(
         _ file: OpenFile, size: Int64, count: Int, bytesMax: Int
     ) throws(FileError)

@@ -1,5 +1,6 @@
-// The CRI log format: `2026-11-22T14:00:00.123456789Z stdout F text`, P marking a part of a longer line; and Docker's:
-// `{"log":"text\n","stream":"stdout","time":"2026-11-22T14:00:00.123456789Z"}`, where a part has no newline.
+// Parses the lines of container logs in two formats.
+// - CRI: `<time> stdout F text`, with `P` instead of `F` for a partial line.
+// - Docker: `{"log":"text\n","stream":"stdout","time":"<time>"}`, where a partial line lacks the newline.
 import API
 
 /// One line of a container's log file.

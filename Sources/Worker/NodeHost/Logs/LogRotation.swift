@@ -21,7 +21,7 @@ package struct LogRotation: Sendable {
         self.logger = logger
     }
 
-    /// Looks at the log of one running container. Blocking but for the runtime's call.
+    /// Rotates one running container's log if it exceeds `bytesMax`. The file operations block.
     package func rotate(_ status: ContainerStatus, now: Nanoseconds) async {
         let (path, name) = (status.logPath, Files.lastComponent(status.logPath))
         guard !name.isEmpty else { return }
@@ -46,7 +46,8 @@ package struct LogRotation: Sendable {
         }
     }
 
-    /// A log that cannot be compressed, as on a full disk, stays as it is: the rotation continues.
+    /// Compresses the previously rotated files. A failure, as on a full disk, is only logged, so that rotation
+    /// continues.
     private func compressOld(_ name: String, in folder: TenantDirectory) async {
         do {
             for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.ending) {

@@ -56,7 +56,7 @@ package final class KubeletTimes: Sendable {
         if let last { lookPauses.observe(Self.seconds(from: last, to: now)) }
     }
 
-    /// Probes and events are no work for a pod.
+    /// Records the duration of a pod action. Probes, hooks, events and cancellations are not counted.
     package func did(_ action: PodAction, since start: Nanoseconds) {
         let type: String
         switch action {
@@ -80,7 +80,7 @@ package final class KubeletTimes: Sendable {
         if !isGood { failedMounts.add(1, ["volume_mount", Self.plugin(plugin)]) }
     }
 
-    /// The number of volumes by kind.
+    /// Sets the numbers of desired and of ready volumes, by volume type.
     package func set(wanted: [String: Int], ready: [String: Int]) {
         volumes.remove()
         for (state, counts) in [("desired_state_of_world", wanted), ("actual_state_of_world", ready)] {
@@ -88,7 +88,7 @@ package final class KubeletTimes: Sendable {
         }
     }
 
-    /// Kubernetes' names of volume plugins.
+    /// Converts a volume type to the name of its Kubernetes volume plugin.
     private static func plugin(_ kind: String) -> String {
         "kubernetes.io/" + (["emptyDir": "empty-dir", "hostPath": "host-path"][kind] ?? kind.lowercased())
     }

@@ -3,7 +3,7 @@
 import Glibc
 import System
 
-/// Holds back a shutdown until it is released or this process ends.
+/// An inhibitor lock, which delays a shutdown until this object is released or the process exits.
 package final class ShutdownDelay: Sendable {
     private let file: Int32
     init(file: Int32) { self.file = file }
@@ -15,7 +15,7 @@ package struct Logind: Sendable {
     private static let path = "/org/freedesktop/login1"
     private static let interface = "org.freedesktop.login1.Manager"
     private static let lookMilliseconds: Int32 = 500
-    /// The number of checks for new settings to take effect, and the pause between them.
+    /// How often to check whether logind has reloaded its settings, and the pause between checks.
     private static let (rereads, rereadMicroseconds) = (30, UInt32(100_000))
 
     /// The socket of the system's message bus.
@@ -39,7 +39,7 @@ package struct Logind: Sendable {
         return microseconds
     }
 
-    /// Sees to it that a shutdown may be held back for that long; extends the settings where they allow less.
+    /// Ensures that logind allows a shutdown to be delayed for `seconds`, raising `InhibitDelayMaxSec` if necessary.
     package func allowDelay(seconds: Int64) throws {
         let connection = try BusConnection(bus)
         let wanted = UInt64(max(0, seconds)) * 1_000_000
@@ -70,7 +70,7 @@ package struct Logind: Sendable {
         return ShutdownDelay(file: file)
     }
 
-    /// Whether logind sent a signal. Any local user can send such a signal, so only logind's counts.
+    /// Whether logind itself sent the signal. This must be checked, because any local user can send such a signal.
     private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
         let owner = try connection.callBus("GetNameOwner", .string(Self.service))
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text
@@ -78,8 +78,8 @@ package struct Logind: Sendable {
 
     package enum News: Sendable { case watching, shutdown, cancellation }
 
-    /// Watches for shutdowns until `isOver` returns true. `tell` learns when watching has started, when a shutdown
-    /// begins and when one is cancelled.
+    /// Watches for shutdowns until `isOver` returns true. Calls `tell` when watching has started, when a shutdown
+    /// begins, and when one is cancelled.
     package func watch(isOver: () -> Bool, _ tell: (News) -> Void) throws {
         let connection = try BusConnection(bus)
         _ = try connection.callBus(

@@ -1,5 +1,5 @@
-// Reads from the kernel's files which CPUs share a core, a socket and a NUMA node. That must not fail a start: without
-// the files every CPU counts as a core of its own.
+// Reads from sysfs which CPUs share a core, a socket and a NUMA node. It never fails: a CPU without topology files
+// counts as a separate core.
 import Pods
 
 extension CPUTopology {
@@ -15,7 +15,7 @@ extension CPUTopology {
         }
         let places = online.map { cpu -> (Int, Place) in
             let folder = "\(system)/cpu/cpu\(cpu)/topology"
-            // Threads of a core name each other: the lowest number is the core's.
+            // Number each core by its lowest hardware thread, which is unique across sockets.
             let siblings = CPUSet(MachineFacts.line("\(folder)/thread_siblings_list"))?.numbers
             let core = siblings?.min() ?? cpu
             return (cpu, Place(core: core, socket: number("\(folder)/physical_package_id") ?? 0, node: nodes[cpu] ?? 0))

@@ -1,5 +1,5 @@
-// The machine's CPUs, memory, disk and names, read once from /proc, /etc and the kernel; blocking. The rest of the
-// module works on these values. Reading must never fail a start: what is unreadable stays unknown.
+// The machine's CPUs, memory, disk and identifiers, read once from /proc, /sys and /etc with blocking calls. Reading
+// never fails: a value that cannot be read keeps its default.
 import API
 import Glibc
 import Pods
@@ -10,9 +10,9 @@ package struct MachineFacts: Sendable, Equatable {
     /// The CPU that is reserved, so that pods cannot request it.
     package var reservedMilliCPU: Int64 = 0
     package var memoryBytes: Int64 = 0
-    /// The memory that pods cannot request: upstream's hard eviction threshold, or more.
+    /// The memory that pods cannot request: the reserved memory plus the hard eviction threshold.
     package var reservedMemoryBytes: Int64 = 100 << 20
-    /// The bytes that are set aside in huge pages, by resource. The next field has the part that pods cannot request.
+    /// The bytes of preallocated huge pages, by resource. `reservedHugePages` is the part that pods cannot request.
     package var hugePages: [String: Int64] = [:]
     package var reservedHugePages: [String: Int64] = [:]
     package var swapBytes: Int64 = 0
@@ -21,7 +21,7 @@ package struct MachineFacts: Sendable, Equatable {
     package var diskBytes: Int64 = 0
     /// The storage that pods cannot request.
     package var reservedStorageBytes: Int64 = 0
-    /// The amounts that the operator reserves, which no pod may use.
+    /// The sum of `--system-reserved` and `--kube-reserved`.
     package var reserved = ReservedAmounts()
     package var machineID = ""
     package var systemUUID = ""
@@ -30,12 +30,12 @@ package struct MachineFacts: Sendable, Equatable {
     package var osImage = "Linux"
     package var architecture = "amd64"
     package var hasAppArmor = false
-    /// The folder `thermal_throttle` of each CPU that has one.
+    /// The `thermal_throttle` directories of the CPUs, which are masked in containers.
     package var throttlingPaths: [String] = []
 
     package init() {}
 
-    /// The maximum number of paths that `throttlingPaths` lists.
+    /// If the machine has more such directories than this, none are masked.
     private static let throttlingPathsMax = 32
 
     package static func read(rootDirectory: String) -> MachineFacts {
@@ -53,7 +53,7 @@ package struct MachineFacts: Sendable, Equatable {
         facts.hasAppArmor = line("/sys/module/apparmor/parameters/enabled") == "Y"
         let throttlingPaths = (CPUSet(line("/sys/devices/system/cpu/possible"))?.numbers.sorted() ?? [])
             .map { "/sys/devices/system/cpu/cpu\($0)/thermal_throttle" }.filter(Files.exists)
-        // runc mounts a file system for each in every container, which takes long on large machines.
+        // Skip masking on large machines, because runc needs one mount per path in every container, which is slow.
         facts.throttlingPaths = throttlingPaths.count > throttlingPathsMax ? [] : throttlingPaths
         #if arch(arm64)
             facts.architecture = "arm64"
@@ -79,7 +79,7 @@ package struct MachineFacts: Sendable, Equatable {
 
     private static func memoryBytes() -> Int64 { memory("MemTotal:") ?? 0 }
 
-    /// A figure of /proc/meminfo in bytes.
+    /// Returns a value from /proc/meminfo in bytes. `name` includes the colon, as in `MemTotal:`.
     package static func memory(_ name: String) -> Int64? {
         do throws(FileError) {
             let text = try Files.text("/proc/meminfo", limit: 65536)
@@ -102,7 +102,7 @@ package struct MachineFacts: Sendable, Equatable {
     }
 }
 
-/// Room on a file system.
+/// The size and free space of a file system.
 package struct Disk: Sendable, Equatable {
     package var totalBytes: Int64
     package var freeBytes: Int64
@@ -116,7 +116,7 @@ package struct Disk: Sendable, Equatable {
     package static func read(_ path: String) -> Disk? { FileSystemRoom.read(path)?.disk }
 }
 
-/// Room on a file system in bytes and in files.
+/// The capacity and usage of a file system, in bytes and in inodes.
 package struct FileSystemRoom {
     package private(set) var disk: Disk
     /// The bytes in use. Blocks that are reserved for root count neither as used nor as free.
@@ -130,7 +130,7 @@ package struct FileSystemRoom {
         return FileSystemRoom(found)
     }
 
-    /// A volume's server may report any numbers, including the maximum for "no limit".
+    /// Converts a `statvfs` result. Values saturate, because a volume's server may report huge numbers for "no limit".
     package init(_ found: statvfs) {
         func bytes(_ blocks: UInt) -> Int64 {
             let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)

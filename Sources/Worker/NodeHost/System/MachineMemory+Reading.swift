@@ -1,5 +1,5 @@
-// Reads the memory of each NUMA node and its huge pages from the kernel's files below `/sys/devices/system`. That must
-// not fail a start: a machine without these files has one node.
+// Reads the memory and huge pages of each NUMA node from `/sys/devices/system`. It never fails: a machine without these
+// files counts as a single NUMA node.
 import API
 import Pods
 import System
@@ -31,7 +31,7 @@ extension MachineMemory {
 }
 
 extension HugePages {
-    /// Bytes that are set aside, by resource, out of folders like `hugepages-2048kB`.
+    /// Returns the bytes of preallocated huge pages by resource name, from subdirectories such as `hugepages-2048kB`.
     fileprivate static func read(_ directory: String) -> [String: Int64] {
         guard Files.isDirectory(directory) else { return [:] }
         var found: [String: Int64] = [:]

@@ -6,14 +6,14 @@ import Synchronization
 import System
 
 package enum PatientThread {
-    /// The limit on the operations that may hang at once; beyond it new ones are refused.
+    /// The limit on concurrent operations, including hung ones. Beyond it, new operations fail with EAGAIN.
     static let threadsMax = 64
     package static let secondsMax: Int64 = 110
 
     private static let running = Atomic<Int>(0)
 
-    /// The body's result. Throws ETIMEDOUT when it takes longer than `seconds`; its thread is then left behind with
-    /// its later result.
+    /// Runs `body` on a new thread and returns its result. Throws ETIMEDOUT after `seconds`; the thread then keeps
+    /// running, and its result is discarded. `operation` and `path` are used only in error messages.
     package static func run<Value: Sendable>(
         _ operation: String, _ path: String, seconds: Int64 = secondsMax, _ body: @escaping @Sendable () throws -> Value
     ) async throws -> Value {
@@ -55,7 +55,7 @@ package enum PatientThread {
         return code == 0
     }
 
-    /// Resumes its waiter once, with whatever comes first, even if that comes before the waiter.
+    /// Delivers the first result to the waiter exactly once, even if the result arrives before the waiter does.
     private final class Answer<Value: Sendable>: Sendable {
         private struct State {
             var waiter: CheckedContinuation<Value, any Error>?

@@ -10,6 +10,7 @@ package final class Places: Sendable {
 
     package init(_ count: Int) { state = Mutex(State(free: count)) }
 
+    /// Waits for a free slot, and holds it while `body` runs.
     package func pass<Value: Sendable>(_ body: @Sendable () async -> Value) async -> Value {
         await begin()
         defer { end() }

@@ -30,12 +30,12 @@ package struct ProgramRunner: Sendable {
         }
     }
 
-    /// Runs a program to its end, on a thread that may wait.
+    /// Runs a program to completion, on a thread that may block.
     package var run: @Sendable (Call) async throws -> Outcome
 
     package init(run: @escaping @Sendable (Call) async throws -> Outcome) { self.run = run }
 
-    /// The default of a kubelet: every call fails.
+    /// The default runner, with which every call fails.
     package static let none = ProgramRunner { call in
         throw ConfigurationError("this kubelet runs no programs: \(call.arguments.first ?? "")")
     }

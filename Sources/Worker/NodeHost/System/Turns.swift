@@ -2,7 +2,7 @@
 import Synchronization
 
 package final class Turns: Sendable {
-    /// The waiters for each key that is in work.
+    /// The waiting tasks for each key that is currently locked.
     private let waiting = Mutex<[String: [CheckedContinuation<Void, Never>]]>([:])
 
     package init() {}
