@@ -11,8 +11,9 @@ import Synchronization
 import System
 
 package final class ClaimDrivers: Sendable {
-    /// The timeout of a call to a driver, as in upstream.
+    /// The timeout of a call to a driver, as in Kubernetes.
     private static let timeout = TimeAmount.seconds(45)
+    /// How long a driver may be unregistered before its ResourceSlices are deleted.
     private static let goneAfter: Nanoseconds = .seconds(30)
 
     private struct Driver {
@@ -22,7 +23,7 @@ package final class ClaimDrivers: Sendable {
         var socket: String
     }
     private struct State {
-        /// The registrations by driver. There may be several while a driver is replaced; the last one counts.
+        /// The registrations by driver name. During an upgrade a driver can have several; the latest is used.
         var drivers: [String: [Driver]] = [:]
         /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
         var wipes: [String: Nanoseconds] = ["": 0]
@@ -55,7 +56,8 @@ package final class ClaimDrivers: Sendable {
         }
     }
 
-    /// A socket is gone, and with it perhaps a driver.
+    /// Removes the registrations that used this socket. If a driver has none left, its ResourceSlices are scheduled for
+    /// deletion.
     func leave(_ socket: String) {
         let now = Clock.steady()
         let left = state.withLock { state -> [(String, Driver)] in
@@ -83,8 +85,8 @@ package final class ClaimDrivers: Sendable {
         for driver in all { await driver.channel.close() }
     }
 
-    /// Deletes the ResourceSlices of absent drivers. A starting kubelet does this for all drivers, because it does not
-    /// know yet which will return.
+    /// Deletes the ResourceSlices of absent drivers. At startup it does this for all drivers, because the kubelet does
+    /// not know yet which of them will register again.
     func wipe() async {
         let now = Clock.steady()
         for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {

@@ -5,9 +5,9 @@ import CRI
 import Protobuf
 
 enum ClaimAPI {
-    /// The type of plugins that are such drivers.
+    /// The plugin type with which DRA drivers register.
     static let pluginType = "DRAPlugin"
-    /// Services that a driver can name, by the package of their calls; both have the same messages.
+    /// Maps each supported service name to its gRPC package version. Both versions have the same messages.
     static let services = ["v1.DRAPlugin": "v1", "v1beta1.DRAPlugin": "v1beta1"]
 
     static func path(_ package: String, _ method: String) -> String {
@@ -15,11 +15,11 @@ enum ClaimAPI {
     }
 }
 
-/// A driver's answer about one device of a claim.
+/// One device that a driver has prepared for a claim.
 package struct PreparedDevice: Sendable, Equatable, ProtobufMessage {
-    /// The claim's requests that got this device; empty for all.
+    /// The names of the claim's requests that this device satisfies; empty means all.
     package var requests: [String] = []
-    /// The names by which the runtime knows its parts (CDI).
+    /// The device's CDI names, which are passed to the runtime.
     package var names: [String] = []
 
     package init() {}

@@ -11,10 +11,10 @@ package struct ClaimRecord: Sendable, Equatable {
     package var uid: String
     package var namespace: String
     package var name: String
-    /// Uids of the pods that use it here.
+    /// The UIDs of the pods on this node that use the claim.
     package var pods: Set<String> = []
     package var drivers: [String]
-    /// The devices that the scheduler chose, as `driver/pool/device`; empty in notes of earlier kubelets.
+    /// The allocated devices, as `driver/pool/device`. Records from earlier releases lack them.
     var places: Set<String> = []
     /// The prepared devices by driver. A driver without an entry has not prepared the claim yet.
     package var devices: [String: [PreparedDevice]] = [:]
@@ -32,7 +32,7 @@ package struct ClaimRecord: Sendable, Equatable {
             })
     }
 
-    /// Whether both have a device in common, or may have.
+    /// Whether the claims may share a device. If either record lacks its devices, a common driver is enough.
     package func overlaps(_ other: ClaimRecord) -> Bool {
         if places.isEmpty || other.places.isEmpty { return !Set(drivers).isDisjoint(with: other.drivers) }
         return !places.isDisjoint(with: other.places)
@@ -73,7 +73,7 @@ package struct ClaimRecord: Sendable, Equatable {
 
     package func write(to directory: String) throws(FileError) {
         let (path, bytes) = ("\(directory)/\(uid).json", note.serialized())
-        // A driver may return more than a restarted kubelet would read back.
+        // Reject a record that is too large for a restarted kubelet to read back.
         guard bytes.count < Self.bytesMax else { throw FileError("write", path, EFBIG) }
         try Files.makeDirectory(directory, mode: 0o750, isDurable: true)
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
@@ -81,7 +81,7 @@ package struct ClaimRecord: Sendable, Equatable {
 
     package func remove(from directory: String) throws(FileError) { try Files.remove("\(directory)/\(uid).json") }
 
-    /// The paths of all notes.
+    /// Returns the paths of all record files in the directory.
     package static func notes(in directory: String) throws(FileError) -> [String] {
         guard Files.isDirectory(directory) else { return [] }
         return try Files.list(directory).filter { $0.hasSuffix(".json") }.map { "\(directory)/\($0)" }

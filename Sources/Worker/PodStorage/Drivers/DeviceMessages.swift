@@ -1,5 +1,5 @@
-// Messages between the kubelet and device plugins. Names of calls and field numbers are those of `v1beta1`, which every
-// plugin speaks.
+// The messages between the kubelet and device plugins. Method names and field numbers follow the device plugin API
+// `v1beta1`.
 import CRI
 import Pods
 import Protobuf
@@ -19,7 +19,7 @@ enum DevicePluginAPI {
 /// The registration of a plugin.
 struct PluginRegistration: Sendable, Equatable, ProtobufMessage {
     var version = ""
-    /// Name of its socket, beside the kubelet's.
+    /// The file name of the plugin's socket, which is in the same directory as the kubelet's.
     var endpoint = ""
     var resource = ""
     var options = PluginOptions()
@@ -53,7 +53,7 @@ struct PluginOptions: Sendable, Equatable, ProtobufMessage {
 struct PluginDevice: ProtobufMessage {
     var id = ""
     var isHealthy = false
-    /// The NUMA nodes that are near it; none when the plugin does not say.
+    /// The device's NUMA nodes; empty if the plugin reports none.
     var nodes = NodeMask()
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
@@ -96,7 +96,7 @@ package struct DeviceAccess: Sendable, Equatable, ProtobufMessage {
     package var mounts: [ContainerMount] = []
     package var nodes: [Node] = []
     package var annotations: [String: String] = [:]
-    /// Names of the Container Device Interface, which the runtime resolves.
+    /// The CDI (Container Device Interface) names of the devices, which the runtime resolves.
     package var namedDevices: [String] = []
     package init() {}
 
@@ -126,7 +126,7 @@ package struct DeviceAccess: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// A message whose field 1 repeats a text.
+/// A message whose field 1 is a repeated string.
 struct RepeatedString: ProtobufMessage {
     var values: [String] = []
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {

@@ -1,5 +1,6 @@
-// The kubelet's side of device plugins (GPUs, network cards and so on): plugins register on a socket, say which devices
-// there are, and tell what a container needs to use some of them. `DeviceLedger` decides who gets which device.
+// The kubelet's side of device plugins (GPUs, network cards and so on). A plugin registers on a socket, lists its
+// devices, and says what a container needs in order to use them. `DeviceLedger` records which container has which
+// device.
 import API
 import CRI
 import Logging
@@ -11,7 +12,7 @@ import Synchronization
 import System
 
 package final class DevicePlugins: Sendable {
-    /// A plugin that is silent for so long has left: its resource counts no devices then.
+    /// How long after a plugin has disconnected its devices are removed from the node's capacity.
     private static let goneAfter: Duration = .seconds(300)
     private static let callTimeout = TimeAmount.seconds(30)
     static let pluginsMax = 256
@@ -19,15 +20,15 @@ package final class DevicePlugins: Sendable {
     private struct Plugin {
         var channel: GRPCChannel
         var options: PluginOptions
-        /// The task that follows the plugin's list of devices.
+        /// The task that runs the plugin's `ListAndWatch` stream.
         var watch: Task<Void, Never>?
-        /// Called when its list has ended and no other plugin has taken its place.
+        /// Called when the `ListAndWatch` stream ends, unless another plugin has replaced this one.
         var onLoss: @Sendable () -> Void = {}
     }
     private struct State {
         var ledger = DeviceLedger()
         var plugins: [String: Plugin] = [:]
-        /// One pod after the other: two must not be given the same device.
+        /// A lock that lets only one pod allocate at a time, so that two pods never get the same device.
         var isGiving = false
         var waiting: [CheckedContinuation<Void, Never>] = []
     }
@@ -74,7 +75,7 @@ package final class DevicePlugins: Sendable {
         await plugin.channel.close()
     }
 
-    /// Takes in a plugin that calls the kubelet's socket.
+    /// Registers a plugin that has called `Register` on the kubelet's socket.
     func register(_ registration: PluginRegistration) throws(GRPCStatus) {
         let (resource, endpoint) = (registration.resource, registration.endpoint)
         try Self.check(resource, versions: [registration.version])
@@ -85,8 +86,8 @@ package final class DevicePlugins: Sendable {
         try add(Plugin(channel: channel, options: registration.options), for: resource)
     }
 
-    /// Takes in a plugin whose socket is below `plugins_registry`. Its name is that of its resource. Such a
-    /// plugin does not register again by itself: `onLoss` is called when its list ends.
+    /// Registers a plugin that was found in `plugins_registry`; its name is its resource's name. Such a plugin does not
+    /// register again by itself, so `onLoss` is called when its `ListAndWatch` stream ends.
     func register(_ info: PluginInfo, socket: String, onLoss: @escaping @Sendable () -> Void) async throws {
         try Self.check(info.name, versions: info.versions)
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
@@ -113,7 +114,7 @@ package final class DevicePlugins: Sendable {
         }
     }
 
-    /// The plugin takes the place of an earlier one for the same resource.
+    /// Adds a plugin and starts watching its devices. It replaces any earlier plugin for the same resource.
     private func add(_ plugin: Plugin, for resource: String) throws(GRPCStatus) {
         let channel = plugin.channel
         let (old, isFull) = state.withLock { state -> (Plugin?, Bool) in
@@ -128,7 +129,7 @@ package final class DevicePlugins: Sendable {
         state.withLock { if $0.plugins[resource]?.channel === channel { $0.plugins[resource]?.watch = watch } }
     }
 
-    /// A kubelet that starts again must know which resources plugins give, before the plugins are back.
+    /// Saves the resource names to disk, because a restarted kubelet must know them before the plugins register again.
     private func remember() {
         let names = state.withLock { Set($0.ledger.counts.keys).union($0.plugins.keys) }
         do throws(FileError) {
@@ -139,7 +140,7 @@ package final class DevicePlugins: Sendable {
         }
     }
 
-    /// Follows the plugin's list until it ends.
+    /// Updates the resource's devices from the plugin's `ListAndWatch` stream until the stream ends.
     private func watch(_ resource: String, _ channel: GRPCChannel) async {
         do {
             let call = try await channel.serverStream(DevicePluginAPI.listAndWatch, [])
@@ -173,7 +174,7 @@ package final class DevicePlugins: Sendable {
 
     // MARK: pods
 
-    /// Reads the devices that a previous kubelet process gave to these pods.
+    /// Restores the resource names, and the devices that a previous kubelet process allocated to these pods.
     package func restore(_ pods: [String]) throws {
         let names = directory + "/tern-resources"
         for name in Files.exists(names) ? try Files.text(names).split(separator: "\n") : [] {
@@ -188,18 +189,19 @@ package final class DevicePlugins: Sendable {
         }
     }
 
-    /// Frees the devices of all pods but these.
+    /// Frees the devices of all pods whose UIDs are not in `pods`.
     package func keep(_ pods: Set<String>) {
         state.withLock { if !$0.ledger.pods.allSatisfy(pods.contains) { $0.ledger.keep(pods) } }
     }
 
-    /// Gives the pod's containers the devices that they ask for; those that have them keep them. Resources that no
-    /// plugin of this node offers are not ours to give. `nodes`: the NUMA nodes from which they should come.
+    /// Allocates the devices that the pod's containers request; existing allocations are kept. Resources that no plugin
+    /// on this node offers are ignored. `nodes` has the preferred NUMA nodes by container name.
     package func give(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
         let wishes = DeviceWish.all(spec).filter { wish in state.withLock { $0.ledger.offers(wish.resource) } }
         guard !wishes.isEmpty else { return }
         await begin()
         defer { finish() }
+        // `handedOn` has, by resource, the devices of earlier init containers that later containers may reuse.
         var handedOn: [String: Set<String>] = [:]
         for wish in wishes {
             let known = state.withLock { $0.ledger.grants(spec.uid)[wish.container] ?? [] }
@@ -225,6 +227,7 @@ package final class DevicePlugins: Sendable {
         state.withLock { [grants] in $0.ledger.give(uid, grants) }
     }
 
+    /// Chooses the devices for one request, asking for the plugin's preference if it has one, and calls `Allocate`.
     private func choose(
         _ wish: DeviceWish, _ handedOn: Set<String>, near nodes: NodeMask?
     ) async throws -> DeviceGrant {
@@ -243,7 +246,7 @@ package final class DevicePlugins: Sendable {
         var ids = Array(available.prefix(wish.count))
         if plugin.options.hasPreference {
             let preferred = try await prefer(plugin.channel, available, must, wish.count)
-            // A plugin may prefer some devices, but not get those that others have.
+            // Accept the plugin's preference only if it names the right number of available devices.
             if Set(preferred).count == wish.count, Set(preferred).isSubset(of: available) { ids = preferred }
         }
         var request = ProtobufWriter()
@@ -266,7 +269,8 @@ package final class DevicePlugins: Sendable {
         return try RepeatedMessage<RepeatedString>(proto: answer).values.first?.values ?? []
     }
 
-    /// The settings that one container needs for its devices. Plugins that ask for it are called before its start.
+    /// Returns the settings that a container needs for its devices. Calls `PreStartContainer` on plugins that require
+    /// it.
     package func access(_ container: String, of uid: String) async throws -> DeviceAccess {
         let grants = state.withLock { $0.ledger.grants(uid)[container] ?? [] }
         var access = DeviceAccess()

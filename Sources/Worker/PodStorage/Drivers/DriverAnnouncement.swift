@@ -1,7 +1,8 @@
-// Announces the CSI drivers of a node to the API: the CSINode object, and an annotation and labels of the Node. No I/O.
+// Computes the changes that publish a node's CSI drivers in the API: the CSINode object, and an annotation and labels
+// on the Node. No I/O.
 import API
 
-/// A driver on this node, in its own words.
+/// A CSI driver's name and its `NodeGetInfo` response.
 package struct DriverIdentity: Sendable, Equatable {
     package var name: String
     /// The driver's name for this node.
@@ -32,8 +33,8 @@ package enum DriverAnnouncement {
         ]
     }
 
-    /// The patch that adds a driver to the Node; nil if it is already there. A topology label with another value is an
-    /// error, because volumes would be created where the node is not.
+    /// Returns the patch that adds a driver to the Node, or nil if it is already there. Throws if a topology label
+    /// exists with a different value, because volumes would then be provisioned in the wrong zone.
     package static func patchNode(_ node: JSON, adding driver: DriverIdentity) throws(VolumeError) -> JSON? {
         for (key, value) in driver.topology.sorted(by: { $0.key < $1.key }) {
             guard let known = node.labels[key], known != value else { continue }
@@ -51,7 +52,8 @@ package enum DriverAnnouncement {
         return patch
     }
 
-    /// The change after a driver has left; labels stay, since volumes were made by them.
+    /// Returns the patch that removes a driver from the Node, or nil if it is not there. The topology labels stay,
+    /// because existing volumes refer to them.
     package static func patchNode(_ node: JSON, removing driver: String) throws(VolumeError) -> JSON? {
         var ids = try ids(node)
         return ids.removeValue(forKey: driver) == nil ? nil : patch(node, ids)
@@ -74,8 +76,9 @@ package enum DriverAnnouncement {
         }
     }
 
-    /// The next change on the way to a CSINode that names a driver; nil when it does. An entry keeps its id and
-    /// topology: one with others is removed before the new one is added.
+    /// Returns the next patch towards a CSINode that lists the driver, or nil if it already does. An entry's node ID
+    /// and topology keys are immutable, so an outdated entry takes two patches: one to remove it and one to add the new
+    /// one.
     package static func patchObject(_ object: JSON, adding driver: DriverIdentity) -> JSON? {
         let known = object["spec", "drivers"]?.elements ?? []
         let others = known.filter { $0["name"]?.string != driver.name }

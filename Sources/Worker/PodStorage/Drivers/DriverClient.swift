@@ -7,7 +7,7 @@ import NetGRPC
 import Protobuf
 
 struct DriverClient: Sendable {
-    /// The timeout of a call to a driver, as in upstream.
+    /// The timeout of a call to a driver, as in Kubernetes.
     private static let timeout = TimeAmount.seconds(120)
 
     let name: String
@@ -35,7 +35,7 @@ struct DriverClient: Sendable {
         VolumeError(RuntimeError(code: status.code.rawValue, message: status.message).rpcDescription)
     }
 
-    /// The answer to a call that takes a volume from a path.
+    /// The result of `NodeUnpublishVolume` or `NodeUnstageVolume`.
     enum Release {
         case done
         /// NOT_FOUND: the driver has deleted or forgotten the volume, and may have left it mounted.
@@ -61,7 +61,7 @@ struct DriverClient: Sendable {
         }
     }
 
-    /// Asks the driver about the node and about its own abilities.
+    /// Fetches the driver's node information and capabilities.
     mutating func introduce() async throws(VolumeError) -> DriverIdentity {
         let info: DriverNodeInfo = try read(try await call("NodeGetInfo"))
         let entries: RepeatedMessage<DriverAbilityEntry> = try read(try await call("NodeGetCapabilities"))
@@ -70,7 +70,7 @@ struct DriverClient: Sendable {
         return DriverIdentity(name: name, nodeID: info.id, volumesMax: info.volumesMax, topology: info.topology)
     }
 
-    /// Makes a volume ready on the node, in the directory `path`.
+    /// Stages a volume at `path`, which prepares it once for all pods on the node.
     func stage(
         _ volume: DriverVolume, at path: String, _ context: [String: String], secrets: [String: String], group: Int64?
     ) async throws(VolumeError) {
@@ -88,7 +88,8 @@ struct DriverClient: Sendable {
         try await release("NodeUnstageVolume", handle, path)
     }
 
-    /// Shows a volume to one pod at `target`, which the driver makes. `staging`: nil when it was not staged.
+    /// Publishes a volume for one pod at `target`, which the driver creates. `staging` is nil if the volume is not
+    /// staged.
     func publish(
         _ volume: DriverVolume, at target: String, staging: String?, _ context: [String: String],
         attributes: [String: String], secrets: [String: String], group: Int64?
@@ -109,7 +110,7 @@ struct DriverClient: Sendable {
         try await release("NodeUnpublishVolume", handle, target)
     }
 
-    /// Grows the file system of a volume that has grown.
+    /// Expands the file system after the underlying volume has been resized.
     func expand(
         _ volume: DriverVolume, at target: String, staging: String?, bytes: Int64, secrets: [String: String]
     ) async throws(VolumeError) {

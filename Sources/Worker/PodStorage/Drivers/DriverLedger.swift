@@ -4,12 +4,12 @@
 package struct DriverLedger: Sendable, Equatable {
     private var users: [String: Set<String>] = [:]
     private var staged: Set<String> = []
-    /// Volumes that were attached for this node.
+    /// The volumes that need an attachment, and that are staged or used by a pod.
     private var attached: Set<String> = []
 
     package init() {}
 
-    /// A pod needs the volume from now on.
+    /// Records that a pod uses the volume.
     package mutating func use(_ volume: String, by pod: String, isAttached: Bool) {
         users[volume, default: []].insert(pod)
         if isAttached { attached.insert(volume) }
@@ -21,7 +21,7 @@ package struct DriverLedger: Sendable, Equatable {
         forget(volume)
     }
 
-    /// The pod needs no volume any more.
+    /// Records that the pod no longer uses any volume.
     package mutating func leave(all pod: String) { for volume in users.keys.sorted() { leave(volume, pod) } }
 
     package mutating func stage(_ volume: String, isAttached: Bool) {
@@ -40,6 +40,6 @@ package struct DriverLedger: Sendable, Equatable {
         if users[volume] == nil && !staged.contains(volume) { attached.remove(volume) }
     }
 
-    /// Attached volumes that must not be detached, in order.
+    /// The sorted names of the volumes that must not be detached (`status.volumesInUse`).
     package var inUse: [String] { attached.sorted() }
 }

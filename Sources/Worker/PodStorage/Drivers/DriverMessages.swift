@@ -6,11 +6,11 @@ import Protobuf
 enum RegistrationAPI {
     static let info = "/pluginregistration.Registration/GetInfo"
     static let notify = "/pluginregistration.Registration/NotifyRegistrationStatus"
-    /// The type of plugins that are CSI drivers.
+    /// The plugin type with which CSI drivers register.
     static let driver = "CSIPlugin"
 }
 
-/// A plugin's answer about itself.
+/// A plugin's `GetInfo` response.
 struct PluginInfo: ProtobufMessage {
     var type = ""
     var name = ""
@@ -29,7 +29,7 @@ struct PluginInfo: ProtobufMessage {
     }
 }
 
-/// A driver's answer about the node that it runs on.
+/// A driver's `NodeGetInfo` response.
 struct DriverNodeInfo: ProtobufMessage {
     var id = ""
     /// The maximum number of the driver's volumes on this node; 0 for no limit.
@@ -53,18 +53,18 @@ private struct TopologySegments: ProtobufMessage {
     }
 }
 
-/// The abilities of a driver on a node; the numbers are CSI's.
+/// The node capabilities of a CSI driver. The raw values are CSI's.
 enum DriverAbility: Int64, Sendable {
-    /// Volumes are staged once a node before they are published to each pod.
+    /// Volumes are staged once per node before they are published to each pod.
     case staging = 1
     case expansion = 3
     /// The driver distinguishes access by one pod from access by several pods of a node.
     case singleWriter = 5
-    /// The driver gives the volume to the pod's group.
+    /// The driver applies the pod's `fsGroup` itself (`VOLUME_MOUNT_GROUP`).
     case mountGroup = 6
 }
 
-/// One entry of a driver's list of abilities.
+/// One entry of a `NodeGetCapabilities` response.
 struct DriverAbilityEntry: ProtobufMessage {
     var number: Int64 = 0
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -97,7 +97,8 @@ package struct VolumeUse: Sendable, Equatable {
         w.message(3) { $0.int64(1, mode(abilities.contains(.singleWriter))) }
     }
 
-    /// The number of the access mode; a driver with the ability `singleWriter` gets the finer ones.
+    /// Returns the CSI access mode number. `isFine` says that the driver has the capability `singleWriter`, and so
+    /// distinguishes one writing pod from several on the same node.
     private func mode(_ isFine: Bool) -> Int64 {
         switch accessMode {
         case "ReadOnlyMany": 3

@@ -4,7 +4,7 @@
 import API
 import System
 
-/// The note about a volume that is staged, or published to a pod.
+/// The on-disk record of a volume that is staged, or published to a pod.
 struct DriverRecord: Sendable, Equatable {
     static let fileName = "vol_data.json"
     private static let bytesMax = 64 << 10
@@ -16,7 +16,7 @@ struct DriverRecord: Sendable, Equatable {
     var isEphemeral: Bool
     /// The name of the VolumeAttachment; empty if the driver needs none.
     var attachment = ""
-    /// The driver has published the volume and its files have their owner.
+    /// Whether publishing is complete, including the change of ownership for `fsGroup`.
     var isPublished = false
 
     init(_ volume: DriverVolume, node: String, isAttached: Bool) {
@@ -64,28 +64,28 @@ struct DriverRecord: Sendable, Equatable {
     }
 }
 
-/// The directories of drivers' volumes below the kubelet's root.
+/// The directory layout of CSI volumes below the kubelet's root directory.
 struct DriverFolders: Sendable {
     let root: String
     private static let plugin = "kubernetes.io~csi"
 
-    /// Whether a name from outside can be that of a directory.
+    /// Whether an untrusted name is safe to use as a single path component.
     static func isName(_ name: String) -> Bool { AtomicWriter.isSafe(name) && !name.contains("/") }
 
-    /// The directory of one volume of a pod; the volume itself is `mount` in it.
+    /// The directory in which a volume is published to a pod. The mount point is its subdirectory `mount`.
     func published(_ volume: DriverVolume, to uid: String) -> String {
         "\(root)/pods/\(uid)/\(volume.use.isBlock ? "volumeDevices" : "volumes")/\(Self.plugin)/\(volume.name)"
     }
 
-    /// The directory of a volume that all pods of the node share; drivers stage it in `globalmount`.
+    /// The directory in which a volume is staged for all pods. The mount point is its subdirectory `globalmount`.
     func staged(_ driver: String, _ handle: String) -> String {
         "\(root)/plugins/kubernetes.io/csi/\(driver)/\(NameHash.hex(handle))"
     }
 
     func subPaths(of uid: String) -> String { "\(root)/pods/\(uid)/volume-subpaths" }
 
-    /// The directories and records of a pod's volumes. An unreadable record is replaced by the one that `node` wrote
-    /// when it staged the volume, or by nil if that is missing too.
+    /// Lists the directories and records of a pod's volumes. If a record is unreadable, the volume's staging record is
+    /// used instead, or nil if that is missing too.
     func published(
         to uid: String, on node: String, unreadable: (any Error) -> Void
     ) -> [(directory: String, record: DriverRecord?)] {
@@ -104,7 +104,8 @@ struct DriverFolders: Sendable {
         }
     }
 
-    /// Directories and notes of the volumes that the kubelet of `node` staged. Others may be another kubelet's.
+    /// Lists the directories and records of the volumes that the kubelet of `node` staged. Other records are skipped,
+    /// because they may belong to another kubelet.
     func staged(on node: String, unreadable: (any Error) -> Void) -> [(directory: String, record: DriverRecord)] {
         let base = root + "/plugins/kubernetes.io/csi"
         return Files.names(in: base).flatMap { driver in

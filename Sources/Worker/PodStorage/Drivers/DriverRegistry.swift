@@ -65,7 +65,7 @@ package final class DriverRegistry: Sendable {
         self.logger = logger
     }
 
-    /// The driver's client; an error while no driver of this name is there.
+    /// Returns the client for a driver. Throws if the driver is not registered.
     func driver(_ name: String) throws(VolumeError) -> DriverClient {
         guard let driver = state.withLock({ $0.drivers[name] }) else {
             throw VolumeError("driver name \(name) not found in the list of registered CSI drivers")
@@ -106,6 +106,7 @@ package final class DriverRegistry: Sendable {
 
     // MARK: sockets
 
+    /// Scans the registration directory. It starts registering new sockets and deregisters those that are gone.
     private func look() {
         var found: [String: SocketPin] = [:]
         findSockets(root + "/plugins_registry", depth: 1, &found)
@@ -161,14 +162,14 @@ package final class DriverRegistry: Sendable {
         } catch {
             let text = (error as? VolumeError)?.message ?? "\(error)"
             logger.warning("a plugin is not registered", metadata: ["socket": "\(path)", "error": "\(text)"])
-            // If only the API is unreachable, the plugin is not at fault.
+            // Do not report an API error to the plugin, which is not at fault.
             if !(error is StatusError) { await tell(registrar, problem: text) }
             askAgain(path, pin)
         }
         await registrar.close()
     }
 
-    /// Registers the socket again after a pause, which grows from 2 s to 60 s.
+    /// Schedules another registration attempt for the socket. The delay grows from 2 s to 60 s.
     private func askAgain(_ path: String, _ pin: SocketPin) {
         state.withLock { state in
             guard var plugin = state.plugins[path], plugin.pin === pin else { return }
@@ -189,6 +190,7 @@ package final class DriverRegistry: Sendable {
         }
     }
 
+    /// Registers a plugin according to its type (DRA driver, device plugin or CSI driver), and returns its name.
     private func takeIn(_ info: PluginInfo, _ path: String, _ pin: SocketPin) async throws -> String {
         if info.type == ClaimAPI.pluginType {
             try claims.register(info, socket: path)
@@ -223,7 +225,7 @@ package final class DriverRegistry: Sendable {
             await driver.close()
             throw VolumeError("the socket \(path) is gone")
         }
-        // Pods can use and leave volumes from now on, also while the API does not answer.
+        // The driver is already usable for mounting and unmounting, even if the following API calls fail.
         try await announce(identity)
         return info.name
     }
@@ -231,7 +233,7 @@ package final class DriverRegistry: Sendable {
 
 // Publishing drivers to the API.
 extension DriverRegistry {
-    /// Creates the node's CSINode and republishes all drivers. It fails while the API is unreachable.
+    /// If due, creates the node's CSINode and republishes all drivers. After a failure it is due again in 2 s.
     private func announceAll() async {
         let now = Clock.steady()
         let (drivers, left) = state.withLock { state in

@@ -6,7 +6,7 @@ package struct DriverVolume: Sendable, Equatable {
     /// The name of the PersistentVolume, or of an inline volume in its pod.
     package var name: String
     package var driver: String
-    /// The driver's own name of the volume.
+    /// The driver's ID for the volume (`volumeHandle`).
     package var handle: String
     /// Whether the volume is created and deleted with its pod.
     package var isEphemeral = false
@@ -42,7 +42,7 @@ package struct DriverVolume: Sendable, Equatable {
         expandSecret = secret("nodeExpandSecretRef")
     }
 
-    /// A volume that the pod describes itself (`volumes[].csi`).
+    /// Reads an inline ephemeral volume from a pod's spec (`volumes[].csi`).
     package init(inline volume: JSON, of pod: JSON) {
         let source = volume["csi"] ?? .null
         name = volume["name"]?.string ?? ""
@@ -59,11 +59,13 @@ package struct DriverVolume: Sendable, Equatable {
     var key: String { AttachedVolume.name(driver: driver, handle: handle) }
 }
 
-/// The demands of a driver's CSIDriver object on the kubelet.
+/// The settings from a driver's CSIDriver object that affect the kubelet.
 struct DriverPolicy: Sendable {
-    /// A volume is attached to the node before it is staged.
+    /// Whether volumes must be attached before they are staged (`attachRequired`).
     var attaches = true
+    /// Whether the driver gets the pod's details in the volume context (`podInfoOnMount`).
     var showsPod = false
+    /// Whether volumes are published again periodically (`requiresRepublish`).
     var publishesAgain = false
     var groupPolicy = "ReadWriteOnceWithFSType"
     var lifecycles = ["Persistent"]
@@ -90,14 +92,14 @@ struct DriverPolicy: Sendable {
         throw VolumeError("volume mode \"\(mode)\" not supported by driver \(volume.driver)")
     }
 
-    /// Whether the kubelet gives the files of a volume to the pod's group.
+    /// Whether the kubelet applies the pod's `fsGroup` to the volume's files.
     func ownsFiles(of volume: DriverVolume) -> Bool {
         if volume.isReadOnly || volume.use.isBlock || groupPolicy == "None" { return false }
         if groupPolicy == "File" { return true }
         return !volume.use.fileSystem.isEmpty && volume.hasOneWriter
     }
 
-    /// The pod's name and account, for drivers that ask for them.
+    /// Returns the volume attributes that identify the pod and its service account, if the driver asks for them.
     func podAttributes(_ pod: JSON, isEphemeral: Bool) -> [String: String] {
         guard showsPod else { return [:] }
         return [

@@ -1,5 +1,5 @@
-// Keeps volumes of CSI drivers up to date while their pod runs: drivers that want it are called again with fresh
-// tokens, and volumes that have grown get larger file systems. A failure leaves the pod alone.
+// Keeps CSI volumes up to date while their pod runs. It republishes them with fresh tokens if the driver requires that,
+// and expands the file systems of resized volumes. A failure does not affect the running pod.
 import API
 import Glibc
 import Logging
@@ -32,7 +32,8 @@ extension DriverVolumes {
         if let claim = one.claim, driver.abilities.contains(.expansion) { try await grow(volume, claim, pod, driver) }
     }
 
-    /// Grows the file system when the volume is larger than its claim says, and then says so in the claim.
+    /// Expands the file system if the PersistentVolume is larger than the claim's status says, then updates that
+    /// status.
     func grow(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws {
         let claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let found = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)

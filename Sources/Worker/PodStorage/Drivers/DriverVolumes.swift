@@ -10,10 +10,10 @@ import Synchronization
 import System
 
 package final class DriverVolumes: Sendable {
-    /// How long a pod's preparation waits for the attachment; then it begins again.
+    /// How long a pod's preparation waits for an attachment before it fails and is retried.
     private static let attachWithin: Nanoseconds = .seconds(15)
 
-    /// A volume that a pod has.
+    /// A volume that is published to a pod.
     struct Mounted: Sendable {
         var volume: DriverVolume
         /// The name of its claim; nil for inline volumes.
@@ -23,7 +23,7 @@ package final class DriverVolumes: Sendable {
         var ledger = DriverLedger()
         /// The mounted volumes, by pod and volume.
         var mounted: [String: [String: Mounted]] = [:]
-        /// Volumes that this kubelet has staged itself.
+        /// The volumes that this kubelet process has staged. After a restart, staging is repeated.
         var staged: Set<String> = []
     }
 
@@ -78,7 +78,7 @@ package final class DriverVolumes: Sendable {
 
     // MARK: mounting
 
-    /// Makes a volume ready for a pod. One that is mounted already stays as it is, also without its driver.
+    /// Publishes a volume for a pod. A volume that is already mounted is reused, even if its driver is unavailable.
     package func mount(
         _ volume: DriverVolume, claim: String? = nil, for pod: JSON, group: gid_t?
     ) async throws -> ReadyVolume {
@@ -117,6 +117,7 @@ package final class DriverVolumes: Sendable {
         try Files.mountPoints(below: directory).contains(target)
     }
 
+    /// Runs the steps of mounting a volume: wait for the attachment, stage, publish, expand, and apply `fsGroup`.
     private func prepare(
         _ volume: DriverVolume, _ claim: String?, in directory: String, for pod: JSON, _ group: gid_t?
     ) async throws {
@@ -158,7 +159,7 @@ package final class DriverVolumes: Sendable {
         state.withLock { _ = $0.staged.insert(volume.key) }
     }
 
-    /// Calls the driver for one pod; also again while the pod runs, where the driver wants that.
+    /// Calls `NodePublishVolume` for one pod. It is called again on each refresh if the driver requires republishing.
     func publish(
         _ volume: DriverVolume, in directory: String, for pod: JSON, _ driver: DriverClient, _ policy: DriverPolicy,
         _ context: [String: String], _ group: gid_t?
@@ -202,7 +203,7 @@ package final class DriverVolumes: Sendable {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
         let end = Clock.steady() &+ Self.attachWithin
         var pause = Duration.milliseconds(50)
-        // The node first reports that it uses the volume, and only then checks that it is attached (see
+        // Report the volume as in use before checking the attachment, so that it cannot be detached in between (see
         // `AttachedVolume`).
         var node = try await report()
         while true {
@@ -233,15 +234,15 @@ package final class DriverVolumes: Sendable {
 
 // Unpublishing and unstaging.
 extension DriverVolumes {
-    /// Takes a pod's volumes from it, and from the node those that no other pod has. Its containers must have ended. An
-    /// error means that a driver still has a volume of the pod: the call has to be repeated.
+    /// Unpublishes a pod's volumes, and unstages those that no other pod uses. The pod's containers must have stopped.
+    /// If it throws, a volume is still published, and the call must be repeated.
     package func release(uid: String) async throws {
         guard DriverFolders.isName(uid) else { return }
         let found = folders.published(to: uid, on: nodeName) { error in
             logger.error("a note about a volume is not read", metadata: ["error": "\(error)"])
         }
         if !found.isEmpty {
-            // A subPath is a second mount of the volume, which would keep it busy.
+            // Unmount the subPath bind mounts first, because they would keep the volume busy.
             for path in try Files.mountPoints(below: folders.subPaths(of: uid)).reversed() { try Files.unmount(path) }
         }
         for (directory, record) in found {
@@ -280,7 +281,8 @@ extension DriverVolumes {
         }
     }
 
-    /// A failure does not block the pod's termination; `releaseUnused` retries.
+    /// Unstages a volume unless a pod uses it. A failure is only logged, so that it does not block the pod's
+    /// termination; `releaseUnused` retries later.
     private func unstage(_ record: DriverRecord) async {
         let directory = folders.staged(record.driver, record.handle)
         guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }
@@ -302,8 +304,8 @@ extension DriverVolumes {
         if !record.attachment.isEmpty { await tellInUse() }
     }
 
-    /// Unmounts a volume that its driver no longer knows, since no repetition of the call would. The unmount is not
-    /// lazy: a busy mount is an error, so that the volume stays in use and attached.
+    /// Unmounts a volume that its driver no longer knows, because retrying the driver would never succeed. The unmount
+    /// is not lazy: a busy mount is an error, so that the volume stays in use and attached.
     private func unmountUnknown(_ record: DriverRecord, in directory: String) async throws {
         try await PatientThread.run("umount", directory) {
             for path in try Files.mountPoints(below: directory).reversed() {
@@ -315,7 +317,7 @@ extension DriverVolumes {
             metadata: ["volume": "\(record.handle)", "driver": "\(record.driver)"])
     }
 
-    /// The Node's next status says it too: nothing is lost when the API does not answer.
+    /// Reports the volumes in use. A failure is harmless, because the next Node status update includes them too.
     private func tellInUse() async {
         do { _ = try await report() } catch {
             logger.debug("the API does not know the volumes in use", metadata: ["error": "\(error)"])

@@ -32,13 +32,12 @@ package final class ObjectCache: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// Sets the handler that is called with the name of a watched object whose content differs from the last one handed
-    /// out.
+    /// Sets the handler that is called with a watched object's name when its content differs from the cached content.
     package func onChange(_ handler: @escaping @Sendable (ObjectName) -> Void) {
         self.handler.withLock { $0.call = handler }
     }
 
-    /// Follows exactly these from now on.
+    /// Starts and stops watches so that exactly the objects in `names` are watched.
     package func follow(_ names: Set<ObjectName>) {
         let (begun, ended) = followers.withLock { followers in
             let ended = followers.filter { !names.contains($0.key) }
@@ -81,7 +80,7 @@ package final class ObjectCache: Sendable {
         name.kind == .configMap ? .configMaps : .secrets
     }
 
-    /// The object's keys; nil when it does not exist. Throws when the API does not answer and no value is remembered.
+    /// Returns the object's data, or nil if it does not exist. Throws if the API fails and nothing is cached.
     package func get(_ name: ObjectName, mustBeFresh: Bool = false) async throws(StatusError) -> KeyedBytes? {
         try await object(name, mustBeFresh: mustBeFresh)?.bytes
     }

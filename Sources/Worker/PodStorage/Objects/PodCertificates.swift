@@ -1,6 +1,6 @@
-// Certificates of pods: makes a key, asks the signer for a certificate by a PodCertificateRequest, and asks again
-// before the certificate ends. Keys stay in memory and in the pod's volume; a kubelet that restarts requests new
-// certificates, and the volume shows the former certificate until the next one is issued.
+// Obtains certificates for pods' `podCertificate` projections. It generates a key, posts a PodCertificateRequest, and
+// renews the certificate before it expires. Keys are kept only in memory and in the pod's volume. A restarted kubelet
+// therefore requests new certificates, and the volume keeps the old ones until those are issued.
 import API
 import NetPKI
 import NodeHost
@@ -12,7 +12,7 @@ package final class PodCertificates: Sendable {
     static let certificatesMax = 4096
     /// How long a pod's volume waits for the signer before it is tried again.
     private static let patience: Duration = .seconds(5)
-    /// A request that the API no longer has counts as deleted after so long.
+    /// A request that is missing from the API this long after its creation counts as deleted, and is replaced.
     private static let forgottenAfter: Nanoseconds = .seconds(600)
 
     package struct Credentials: Sendable, Equatable {
@@ -60,14 +60,14 @@ package final class PodCertificates: Sendable {
             client, InformerScope(.podCertificateRequests, fieldSelector: "spec.nodeName=\(nodeName)"))
     }
 
-    /// Forgets the certificates of a pod that is over.
+    /// Drops the certificates of a pod that has been cleaned up.
     package func forget(podUID: String) {
         entries.withLock { entries in entries = entries.filter { $0.key.podUID != podUID } }
     }
 
     package func stop() { requests.stop() }
 
-    /// The key and the certificates of one projection; throws while the signer has not issued any.
+    /// Returns the key and certificate chain for one projection. Throws until the signer has issued a certificate.
     package func credentials(
         _ source: JSON, at index: Int, of volume: String, for pod: JSON
     ) async throws -> Credentials {
@@ -99,7 +99,8 @@ package final class PodCertificates: Sendable {
         return issued.credentials
     }
 
-    /// The entry is created before the API call, or requests that do not fit in here would pile up in the API.
+    /// Returns the entry for a projection, creating it if the limit allows. This happens before any API call, so that
+    /// no requests are posted that could not be tracked.
     private func entry(at place: Place) throws(VolumeError) -> Entry {
         let entry = entries.withLock { entries -> Entry? in
             if entries[place] == nil && entries.count < Self.certificatesMax { entries[place] = Entry() }
@@ -109,7 +110,7 @@ package final class PodCertificates: Sendable {
         return entry
     }
 
-    /// Changes the entry of a pod that is not over yet.
+    /// Updates an entry, unless its pod has been forgotten meanwhile.
     private func remember(_ place: Place, _ entry: Entry) {
         entries.withLock { if $0[place] != nil { $0[place] = entry } }
     }
@@ -144,9 +145,9 @@ package final class PodCertificates: Sendable {
         return Pending(name: request.name, key: made.keyPEM, since: Clock.steady())
     }
 
-    // MARK: the answer
+    // MARK: the signer's response
 
-    /// The entry with the signer's answer, if there is one by now.
+    /// Returns the entry, updated with the signer's response if there is one. With `waits`, it waits up to `patience`.
     private func answered(_ entry: Entry, _ pending: Pending, _ pod: JSON, waits: Bool) async -> Entry {
         let end = ContinuousClock.now + (waits ? Self.patience : .zero)
         var entry = entry
@@ -193,7 +194,7 @@ package final class PodCertificates: Sendable {
                 + "reason=\"\(reason)\", message=\"\(message)\"")
     }
 
-    /// Tells once that a certificate is late or over.
+    /// Records a warning event, once each, when the certificate's renewal is overdue and when it has expired.
     private func note(_ place: Place, _ entry: Entry, _ issued: Issued, _ pod: JSON) {
         var (entry, issued) = (entry, issued)
         let now = Clock.now()

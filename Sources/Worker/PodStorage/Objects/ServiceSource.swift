@@ -21,7 +21,7 @@ package final class ServiceSource: Sendable {
 
     package func variables(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
         guard StaticPod.source(of: pod) != nil else { return try await found(for: pod) }
-        // A static pod starts without the API, then without the variables.
+        // A static pod must start even if the API is unreachable, in which case it gets no Service variables.
         do throws(StatusError) { return try await found(for: pod) } catch { return [] }
     }
 

@@ -26,7 +26,7 @@ package final class TokenSource: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// A valid token; when the API gives no new one, the old one serves until it expires.
+    /// Returns a valid token. If renewing fails, the cached token is used until it expires.
     package func token(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> [UInt8] {
         try await valid(for: pod, audience, seconds).bytes
     }
@@ -60,8 +60,8 @@ package final class TokenSource: Sendable {
         }
     }
 
-    /// Forgets the tokens that another key than this one signed; the pods get new ones when their volumes are
-    /// refreshed. True when there were any.
+    /// Drops the cached tokens that the key `keyID` did not sign, and returns whether there were any. The pods get new
+    /// tokens when their volumes are refreshed.
     package func drop(ofOthersThan keyID: String) -> Bool {
         guard !keyID.isEmpty else { return false }
         return tokens.withLock { tokens in

@@ -26,7 +26,7 @@ package final class TrustBundles: Sendable {
         }
     }
 
-    /// The certificates that a projection shows, each once, in PEM.
+    /// Returns the certificates that a projection selects, as PEM and without duplicates.
     package func text(for source: JSON) async throws(VolumeError) -> String {
         try await waitForSync()
         let isOptional = source["optional"]?.bool == true

@@ -1,11 +1,11 @@
-// The files of a ConfigMap, Secret, token or downward volume, changed all at once: a new directory with all files,
-// then one rename of the link `..data`. A reader sees the old set or the new one, never a mixture.
-// Names that would leave the volume are refused.
+// Updates the files of a ConfigMap, Secret, downward API or projected volume atomically. It writes all files to a new
+// directory and then switches the symbolic link `..data` to it, so a reader never sees a mixture of old and new files.
+// Names that would lead out of the volume are rejected.
 import Glibc
 import Pods
 import System
 
-/// One file of such a volume.
+/// One file of a volume that `AtomicWriter` writes.
 package struct ProjectedFile: Sendable, Equatable {
     package var bytes: [UInt8]
     package var mode: UInt32
@@ -55,7 +55,7 @@ package enum AtomicWriter {
             file.bytes, to: Files.lastComponent(name), mode: mode_t(file.mode), user: file.user, group: group)
     }
 
-    /// The visible names are links through `..data`; only the first part of a path is linked.
+    /// Links each top-level name to its counterpart under `..data`, and removes names that are no longer projected.
     private static func linkTops(_ names: some Sequence<String>, _ volume: TenantDirectory) throws(FileError) {
         let tops = Set(names.map { String($0.prefix { $0 != "/" }) })
         for top in tops.sorted() where volume.readLink(top) != "..data/" + top {
@@ -64,7 +64,7 @@ package enum AtomicWriter {
         for name in try volume.names() where !name.hasPrefix("..") && !tops.contains(name) { try volume.remove(name) }
     }
 
-    /// A file that cannot be read counts as changed, and is written again.
+    /// Whether the directory `version` contains exactly `files`. An unreadable file counts as a difference.
     private static func isSame(_ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String) -> Bool {
         do throws(FileError) {
             let shown = try volume.directory(version, links: .refused)

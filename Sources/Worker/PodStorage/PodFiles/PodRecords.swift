@@ -19,7 +19,7 @@ package struct PodRecords: Sendable {
 
     private func path(_ uid: String) -> String { "\(podsDirectory)/\(uid)/\(Self.fileName)" }
 
-    /// Does nothing when the record has the same content already.
+    /// Saves a pod's allocation, unless the record already has the same content.
     package func write(_ uid: String, _ allocation: PodAllocation) throws(FileError) {
         var record = allocation.json
         record["node"] = .string(nodeName)
@@ -30,7 +30,8 @@ package struct PodRecords: Sendable {
         try Files.write(bytes, to: path, mode: 0o600, isDurable: true)
     }
 
-    /// The allocated resources of all pods, by uid. An unreadable record is skipped, so that the pod's spec counts.
+    /// Returns the allocations of all pods, by UID. An unreadable record is skipped, so that pod's spec is used
+    /// instead.
     package func read() throws(FileError) -> [String: PodAllocation] {
         var found: [String: PodAllocation] = [:]
         for uid in try uids() {
@@ -40,7 +41,7 @@ package struct PodRecords: Sendable {
         return found
     }
 
-    /// The pods of this kubelet that have a directory.
+    /// Returns the UIDs of the pods whose directory has a record of this node.
     package func uids() throws(FileError) -> [String] {
         guard Files.isDirectory(podsDirectory) else { return [] }
         var found: [String] = []

@@ -4,7 +4,7 @@
 package struct ReadyVolume: Sendable, Equatable {
     /// The volume's path on this machine.
     package var path: String
-    /// Read-only whatever its mounts say, because its files come from the API.
+    /// Whether the volume is always mounted read-only, regardless of the container's `volumeMounts`.
     package var isReadOnly = false
     /// Whether the volume's files belong to this pod alone, so that they may carry the pod's SELinux label.
     package var isOwn = true
@@ -25,7 +25,7 @@ package struct ReadyVolume: Sendable, Equatable {
     }
 }
 
-/// A volume that cannot be made ready; FailedMount shows the message.
+/// An error in preparing a volume. The message appears in a `FailedMount` event.
 package struct VolumeError: Error, Sendable, Equatable {
     package var message: String
     package init(_ message: String) { self.message = message }

@@ -5,7 +5,7 @@ import NodeHost
 import System
 
 enum VolumeOwnership {
-    /// A large volume takes long; its pod waits.
+    /// The time limit for changing a volume's ownership, which takes long for a large volume. The pod waits meanwhile.
     private static let secondsMax: Int64 = 24 * 3600
 
     /// Sets the group of a volume's files. With `unlessRootHasIt`, a volume whose root directory has the right group
@@ -28,7 +28,7 @@ enum VolumeOwnership {
         }
     }
 
-    /// The bits that a file needs at least.
+    /// The permission bits to add: read and write for owner and group, plus execute and setgid for a directory.
     private static func mode(of found: FileStatus) -> UInt32 { found.isDirectory ? 0o2770 : 0o660 }
 
     private static func give(_ file: OpenFile, _ group: gid_t) throws(FileError) {

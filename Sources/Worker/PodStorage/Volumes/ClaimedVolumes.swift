@@ -33,7 +33,7 @@ package struct ClaimedVolumes {
         uses = LocalVolumeUses(rootDirectory: rootDirectory)
     }
 
-    /// The claim that a volume of a pod stands for; nil for other volumes.
+    /// Returns the name of the claim behind a `persistentVolumeClaim` or `ephemeral` volume; nil for other volumes.
     package static func claimName(_ volume: JSON, of pod: JSON) -> String? {
         if let claim = volume["persistentVolumeClaim"] { return claim["claimName"]?.string ?? "" }
         return volume["ephemeral"] == nil ? nil : "\(pod.name)-\(volume["name"]?.string ?? "")"
@@ -71,7 +71,7 @@ package struct ClaimedVolumes {
         return ReadyVolume(path: path, isReadOnly: isReadOnly, isOwn: false)
     }
 
-    /// Whether Tern made the volume for its claim.
+    /// Whether Tern's built-in provisioner created the PersistentVolume.
     private func isProvisioned(_ volume: JSON) -> Bool {
         volume.annotations["pv.kubernetes.io/provisioned-by"] == LocalStorage.provisioner
     }
@@ -91,7 +91,7 @@ package struct ClaimedVolumes {
     private func path(of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool) async throws -> String {
         if isProvisioned(volume) {
             let path = try LocalVolumeKeeper.path(volume.name, below: rootDirectory)
-            // From now on the directory stays until the pod's containers have ended.
+            // Record the use first, so that the directory is not deleted before the pod's containers have stopped.
             try uses.begin(volume.name, by: uid)
             return try await PatientThread.run("mkdir", path) { [rootDirectory] in
                 LocalVolumeKeeper.closeFolder(below: rootDirectory)
@@ -111,8 +111,8 @@ package struct ClaimedVolumes {
         throw VolumeError("this kind of persistent volume is not supported: \(volume.name)")
     }
 
-    /// Gives the files of a local volume to the group of the first pod that uses it on this node. Later pods leave them
-    /// as they are while it runs.
+    /// Records the pod as a user of a local volume, and applies its `fsGroup` if it is the only user. A volume that
+    /// another pod already uses keeps its ownership.
     private func own(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
         guard let group else { return try uses.begin(volume, by: pod.uid) }
         try await Self.turns.pass("\(rootDirectory) \(volume)") { [uses] in
@@ -124,8 +124,8 @@ package struct ClaimedVolumes {
         }
     }
 
-    /// Creates a volume's directory, open to every user since the users of its pods are not known. The pods may change
-    /// its mode later.
+    /// Creates a volume's directory. It is world-writable, because the users that its pods run as are not known. An
+    /// existing directory keeps its mode, which a pod may have changed.
     private static func make(_ path: String, _ group: gid_t?) throws(FileError) -> String {
         if Files.isRealDirectory(path) { return path }
         let new = path + ".new"

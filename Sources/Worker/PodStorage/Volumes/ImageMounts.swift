@@ -1,6 +1,6 @@
-// Image volumes for runtimes that cannot mount an image themselves (containerd before 2.1). The image's files are
-// mounted under the pod's directory and passed to containers like any other volume. The runtime keeps each snapshot
-// under the names of its pod and volume, so that a restarted kubelet finds it. None may outlive its pod.
+// Implements image volumes for runtimes that cannot mount an image themselves (containerd before 2.1). The image is
+// mounted under the pod's directory and passed to containers like any other volume. Its snapshot in the runtime is
+// named after the pod and the volume, so that a restarted kubelet can find and remove it.
 import CLinux
 import CRI
 import Glibc
@@ -43,7 +43,7 @@ package struct ImageMounts: Sendable {
         return path
     }
 
-    /// Unmounts the pod's images and has the runtime forget them.
+    /// Unmounts the pod's image volumes and removes their snapshots from the runtime.
     package func release(uid: String) async throws {
         let directory = directory(uid)
         guard AtomicWriter.isSafe(uid), Files.isDirectory(directory) else { return }
@@ -57,12 +57,12 @@ package struct ImageMounts: Sendable {
     }
 }
 
-/// How the layers of an image are mounted as one: paths are shortened, since an image may have more layers than a page
-/// of options holds.
+/// The mount arguments for an image's snapshot. Layer paths are made relative to a common directory, because mount
+/// options are limited to one memory page and an image may have many layers.
 package struct ImageFiles: Sendable, Equatable {
     package var type: String
     package var source: String
-    /// The directory that all layers are in; `options` name them from there.
+    /// The common parent directory of the layers. The paths in `options` are relative to it.
     package var base = "/"
     package var options: String
     private static let layers = "lowerdir="

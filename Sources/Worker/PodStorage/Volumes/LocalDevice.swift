@@ -1,7 +1,6 @@
-// The file system on the block device of a local volume: made, checked and mounted by the machine's own programs.
-// Each pod has a mount of its own below its directory, and the kernel shares the file system between them, so it is
-// unmounted with its last pod. A device must never be formatted unless all its bytes were read as zeros: blkid gives
-// the same answer for an empty device, for unknown data and for a device that it cannot read.
+// Formats, checks and mounts the block device of a local volume, using the machine's mkfs, fsck and mount. Each pod has
+// its own mount of the same file system, so the device is released with its last pod. A device is formatted only if all
+// its bytes are zero, because blkid gives the same result for an empty device, for unknown data and for a read error.
 import API
 import Glibc
 import NodeHost
@@ -10,12 +9,12 @@ import System
 struct LocalDevice: Sendable {
     /// The time limit for formatting or checking a disk, which takes long on a large one. Its pod waits.
     private static let secondsMax = 24 * 3600
-    /// The search for data reads this much at a time, so that a dead disk ends it with a timeout.
+    /// The scan for data reads this much per call. Each call has its own timeout, so that a dead disk is detected.
     private static let sliceBytes = 64 << 20
     private static let blockBytes = 1 << 20
     /// The bit of fsck's exit status for errors that it left uncorrected.
     private static let uncorrected: Int32 = 4
-    /// One pod after the other prepares a device.
+    /// Serializes the preparation of each device, so that only one pod at a time formats or checks it.
     private static let turns = Turns()
 
     /// The device's path, with symbolic links resolved.
@@ -32,7 +31,7 @@ struct LocalDevice: Sendable {
         options = (spec["mountOptions"]?.elements ?? []).compactMap(\.string)
     }
 
-    /// The block device to which a path leads; nil for other files.
+    /// Resolves a path to a block device. Returns nil if it is any other kind of file.
     static func find(_ path: String) async throws -> String? {
         try await PatientThread.run("stat", path) {
             path.hasPrefix("/") && Files.status(path)?.isKind(S_IFBLK) == true ? Files.realPath(path) : nil
@@ -49,7 +48,8 @@ struct LocalDevice: Sendable {
             if !isInUse { try await prepare(isReadOnly: isReadOnly) }
             try Files.makeDirectory(path, mode: 0o750)
             var outcome = try await mount(path, access: isReadOnly ? "-r" : "-w")
-            // The kernel refuses a read-only mount beside a writable one. The container's mount is read-only anyway.
+            // If the device is already mounted writable, the kernel refuses a read-only mount. Mount it writable
+            // instead; the container's own mount is still read-only.
             if outcome.status != 0 && isReadOnly && isInUse { outcome = try await mount(path, access: "-w") }
             guard outcome.status == 0 else { throw failure("mount", outcome) }
         }
@@ -61,7 +61,7 @@ struct LocalDevice: Sendable {
         return try await run(["mount", "-t", type] + list + [access, "--", device, path])
     }
 
-    /// Checks the file system, or makes one on an empty device.
+    /// Runs fsck on the file system, or formats the device if it is empty.
     private func prepare(isReadOnly: Bool) async throws {
         let probe = try await run(["blkid", "-p", "-s", "TYPE", "-o", "value", device])
         guard probe.status == 0 || probe.status == 2 else { throw failure("blkid", probe) }
@@ -74,7 +74,7 @@ struct LocalDevice: Sendable {
             throw VolumeError("\(device) contains \(found), but the volume's fsType is \(type)")
         }
         if isReadOnly { return }
-        // As upstream, other failures leave the decision to mount: not every file system has a checker.
+        // Fail only for uncorrected errors, as Kubernetes does, because not every file system has a checker.
         let check = try await run(["fsck", "-a", device], seconds: Self.secondsMax)
         guard check.status & Self.uncorrected == 0 else { throw failure("fsck", check) }
     }
@@ -85,7 +85,7 @@ struct LocalDevice: Sendable {
                 "\(device) has data but no known file system, so it is not formatted: "
                     + "if the data is of no use, run mkfs.\(type) on the node")
         }
-        // As upstream, no blocks are reserved for root.
+        // Reserve no blocks for root, as in Kubernetes.
         let flags = ["ext3", "ext4"].contains(type) ? ["-m0"] : []
         let outcome = try await run(["mkfs.\(type)"] + flags + [device], seconds: Self.secondsMax)
         guard outcome.status == 0 else { throw failure("mkfs.\(type)", outcome) }
@@ -122,7 +122,7 @@ extension LocalDevice {
             switch try await slice(at: offset) {
             case .data: return false
             case .zeros: offset += Self.sliceBytes
-            // An administrator may have formatted the device meanwhile.
+            // Read the start again, because an administrator may have formatted the device during the scan.
             case .zerosToEnd: return try await slice(at: 0) != .data
             }
         }

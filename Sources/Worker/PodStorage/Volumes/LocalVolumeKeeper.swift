@@ -12,7 +12,7 @@ package final class LocalVolumeKeeper: Sendable {
     private let logger: Logger
     private let uses: LocalVolumeUses
     private static let retryAfter = Duration.seconds(5)
-    /// A large volume takes long.
+    /// The time limit for deleting a volume, which takes long for a large one.
     private static let removalSecondsMax: Int64 = 24 * 3600
 
     package init(_ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger) {
@@ -22,7 +22,7 @@ package final class LocalVolumeKeeper: Sendable {
         uses = LocalVolumeUses(rootDirectory: configuration.rootDirectory)
     }
 
-    /// The directory of a volume; refuses names that lead out of it.
+    /// Returns the directory of a provisioned volume. Throws for a name that is unsafe or not the provisioner's.
     package static func path(_ name: String, below root: String) throws(VolumeError) -> String {
         guard name.hasPrefix("pvc-"), AtomicWriter.isSafe(name), !name.contains("/") else {
             throw VolumeError("volume \(name) has no directory of ours")
@@ -30,13 +30,13 @@ package final class LocalVolumeKeeper: Sendable {
         return "\(root)/\(LocalStorage.folder)/\(name)"
     }
 
-    /// The directory of all volumes: only root passes it, since the volumes themselves are open to every user. Returns
-    /// why it stays open, for example on a network's file system.
+    /// Restricts the parent directory of all volumes to root, because the volumes themselves are world-writable.
+    /// Returns the error if that fails, as it can on a network file system.
     @discardableResult
     static func closeFolder(below root: String) -> FileError? {
         let folder = "\(root)/\(LocalStorage.folder)"
-        // An earlier version left the directory accessible. If it is a link to an administrator's directory, that keeps
-        // its mode.
+        // Earlier releases created the directory with a wider mode. A symbolic link is left alone, because its target
+        // belongs to the administrator.
         if let found = Files.linkStatus(folder), found.isDirectory, found.permissions != 0o700 {
             do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }
         }

@@ -6,8 +6,7 @@ import System
 
 struct LocalVolumeUses: Sendable {
     private let podsDirectory: String
-    /// The name of a marker in the directory of a pod that is about to change the group ownership of the volume's
-    /// files.
+    /// The name of the marker that exists while a pod's `fsGroup` is being applied to the volume.
     private static let unfinished = "unfinished"
 
     init(rootDirectory: String) { podsDirectory = rootDirectory + "/pods" }

@@ -34,7 +34,7 @@ package struct PodVolumes: Sendable {
         "\(podDirectory(uid))/volumes/kubernetes.io~\(kind)/\(name)"
     }
 
-    /// Makes every volume ready. Returns them by name; those that show an image are the runtime's.
+    /// Prepares the pod's volumes and returns them by name. Image volumes are skipped; they are prepared per container.
     package func prepare(_ pod: JSON, _ facts: PodFacts) async throws(VolumeError) -> [String: ReadyVolume] {
         guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
             throw VolumeError("pod uid \(pod.uid) is no name")
@@ -62,7 +62,7 @@ package struct PodVolumes: Sendable {
         return ready
     }
 
-    /// The member that names the kind of a volume.
+    /// Returns the volume's type, that is, the name of its source field, such as `emptyDir`.
     package static func kind(_ volume: JSON) -> String { volume.object?.keys.first { $0 != "name" } ?? "" }
 
     private func prepare(_ volume: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts) async throws -> ReadyVolume {
@@ -143,14 +143,14 @@ package struct PodVolumes: Sendable {
         if medium == "Memory" {
             try Files.makeDirectory(path)
             if !Files.isMountPoint(path) {
-                // Sticky, as in Kubernetes: the pod's users must not remove each other's files.
+                // Set the sticky bit, as Kubernetes does, so that the pod's users cannot remove each other's files.
                 let mode = mode | 0o1000
                 try Files.mountTmpfs(at: path, sizeBytes: Self.memoryBytes(empty, pod, facts), mode: mode, group: group)
             }
             return path
         }
-        // The directory has its owner and mode before it gets its name. Afterwards its mode stays as the pod sets it:
-        // databases refuse a data directory with another mode.
+        // Create the directory under a temporary name, so that it appears with its final owner and mode. An existing
+        // one keeps the mode that the pod has set, because some databases insist on a particular mode.
         guard !Files.isDirectory(path) else { return path }
         let new = path + ".new"
         try Files.makeDirectory(Files.parent(of: path))
@@ -161,14 +161,15 @@ package struct PodVolumes: Sendable {
         return path
     }
 
-    /// The size of a volume in memory: no more than the pod may use; nil if no limit is known.
+    /// Returns the size of a memory-backed emptyDir: the smallest of its `sizeLimit`, the pod's memory limit and the
+    /// node's allocatable memory. Returns nil if none of them is set.
     private static func memoryBytes(_ empty: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
         let own = Amount.units(empty["sizeLimit"]) ?? 0
         return [own, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()
     }
 
-    /// The size of the pages of a volume in huge pages: `HugePages-2Mi` names it, `HugePages` means the only one that
-    /// the pod's containers ask for.
+    /// Returns the page size for a huge page emptyDir. The medium `HugePages-2Mi` names the size; plain `HugePages`
+    /// means the only size that the pod requests.
     static func hugePage(_ medium: String, _ pod: JSON) throws(VolumeError) -> Int64 {
         let asked = Set(PodRequests(pod).hugePages.keys.compactMap(HugePages.pageBytes))
         guard medium != "HugePages" else {
@@ -181,7 +182,7 @@ package struct PodVolumes: Sendable {
         return page
     }
 
-    /// The path on this machine. It may lie on a dead network file system.
+    /// Validates a hostPath and returns it. It runs on a separate thread, because a network file system may hang.
     static func checked(_ host: JSON) async throws -> String {
         try await PatientThread.run("stat", host["path"]?.string ?? "") { try hostPath(host) }
     }
@@ -211,8 +212,8 @@ package struct PodVolumes: Sendable {
         return path
     }
 
-    /// A directory of an NFS server, mounted by the machine's own program. One that is mounted already is not looked
-    /// at: the server may be away.
+    /// Mounts an NFS share with the machine's `mount` program. An existing mount is reused without accessing it,
+    /// because the server may be unreachable.
     private func shared(
         _ share: JSON, _ name: String, _ uid: String, options: [String] = []
     ) async throws -> ReadyVolume {
@@ -236,7 +237,7 @@ package struct PodVolumes: Sendable {
         return ready
     }
 
-    /// Unmounts and removes everything of a pod but the record that it was here.
+    /// Unmounts and removes everything in a pod's directory except its record (`PodRecords`).
     package func tearDown(uid: String) throws(FileError) {
         guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
         let base = podDirectory(uid)
@@ -252,7 +253,7 @@ package struct PodVolumes: Sendable {
     }
 }
 
-/// Either kind of failure of a host path.
+/// An error from checking a hostPath volume.
 enum FileErrorOrVolumeError: Error, CustomStringConvertible {
     case file(FileError)
     case volume(VolumeError)

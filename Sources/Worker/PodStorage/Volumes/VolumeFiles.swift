@@ -75,7 +75,8 @@ package struct VolumeFiles: Sendable {
         return [token["path"]?.string ?? "token": Self.owned(bytes, mode, pod)]
     }
 
-    /// A file with a pod's identity: when the user of its containers is known, no other user may read it.
+    /// Builds a file for a token or certificate. If the pod has a common user or an `fsGroup`, the mode is 0600 instead
+    /// of `mode`, so that other users cannot read it.
     private static func owned(_ bytes: [UInt8], _ mode: UInt32, _ pod: JSON) -> ProjectedFile {
         let user = user(of: pod)
         let isOwned = user != nil || pod["spec", "securityContext", "fsGroup"]?.int != nil
@@ -97,7 +98,7 @@ package struct VolumeFiles: Sendable {
         return files
     }
 
-    /// The user that every container of the pod runs as; nil when one does not say or they differ.
+    /// Returns the `runAsUser` that all the pod's containers share, or nil if they differ or one has none.
     static func user(of pod: JSON) -> UInt32? {
         let spec = pod["spec"] ?? .null
         let containers = (spec["initContainers"]?.elements ?? []) + (spec["containers"]?.elements ?? [])

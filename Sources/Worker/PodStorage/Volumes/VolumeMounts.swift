@@ -1,5 +1,5 @@
-// The mounts of a pod's volumes in one container. A subPath is opened without following links out of its volume and
-// pinned by a bind mount, so that no container can exchange it between the check and the start.
+// Computes the volume mounts of one container. A subPath is opened without following links out of its volume and is
+// then bind-mounted, so that no container can swap it for a link between the check and the start.
 import API
 import CRI
 import Glibc
@@ -8,7 +8,7 @@ import System
 
 package struct VolumeMounts: Sendable {
     package let podDirectory: String
-    /// The runtime makes mounts below a read-only one read-only too.
+    /// Whether the runtime supports recursive read-only mounts.
     private let canRecurse: Bool
 
     package init(podDirectory: String, canRecurse: Bool = false) {
@@ -29,7 +29,8 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// The mounts of one container; `volumes` are the pod's by name. Blocks as long as the file systems do.
+    /// Returns the mounts of one container. `volumes` has the pod's volumes by name. The call blocks on file system
+    /// access.
     package func mounts(
         _ container: JSON, volumes: [String: ReadyVolume], environment: [EnvironmentVariable]
     ) throws(ConfigurationError) -> [ContainerMount] {
@@ -69,7 +70,7 @@ package struct VolumeMounts: Sendable {
         return list
     }
 
-    /// The raw devices of one container.
+    /// Returns the raw block devices of one container (`volumeDevices`).
     package static func devices(
         _ container: JSON, volumes: [String: ReadyVolume]
     ) throws(ConfigurationError) -> [(container: String, host: String, permissions: String)] {
@@ -87,6 +88,7 @@ package struct VolumeMounts: Sendable {
 
     private static let hasSELinux = Files.exists("/sys/fs/selinux/enforce")
 
+    /// Bind-mounts a subPath of the volume under the pod's directory, and returns the path of that mount.
     private func pinned(
         _ volume: String, _ subPath: String, _ name: String, _ container: String, _ index: Int
     )
@@ -119,7 +121,8 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// Mounts the opened file, whatever its name means by now.
+    /// Bind-mounts the open file at `target`. It uses the descriptor, so a path that has changed meanwhile has no
+    /// effect.
     private func bind(_ file: OpenFile, _ target: String) throws(FileError) -> String {
         try Files.makeDirectory(Files.parent(of: target))
         if Files.exists(target) { try Files.unmount(target) }
