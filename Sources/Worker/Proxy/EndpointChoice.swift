@@ -7,7 +7,7 @@ package struct EndpointChoice: Hashable, Sendable {
     package var cluster: [ProxyEndpoint]
     /// The endpoints for the traffic policy `Local`.
     package var local: [ProxyEndpoint]
-    /// The service has a usable endpoint somewhere, if not here.
+    /// Whether the Service has a usable endpoint on any node.
     package var isServedSomewhere: Bool { !cluster.isEmpty || !local.isEmpty }
 
     package init(_ endpoints: [ProxyEndpoint], node: String, zone: String) {
@@ -23,8 +23,8 @@ package struct EndpointChoice: Hashable, Sendable {
         ready.isEmpty ? all.filter { $0.isServing && $0.isTerminating } : ready
     }
 
-    /// Hints count only when every ready endpoint has one and at least one names this node (else its zone). Otherwise
-    /// all ready endpoints are used.
+    /// Applies topology hints, trying node hints first and then zone hints. A kind of hint is used only if every ready
+    /// endpoint has one and at least one names this node or its zone. Otherwise all ready endpoints are returned.
     private static func hinted(_ ready: [ProxyEndpoint], node: String, zone: String) -> [ProxyEndpoint] {
         for (hints, place) in [(\ProxyEndpoint.nodeHints, node), (\ProxyEndpoint.zoneHints, zone)] {
             guard ready.allSatisfy({ !$0[keyPath: hints].isEmpty }) else { continue }

@@ -28,7 +28,7 @@ package struct HostPortRule: Hashable, Sendable {
 
     package var family: IPFamily { podAddress.family }
 
-    /// Whether programs on the node may reach the port through 127.0.0.1. The kernel offers no such way for ::1.
+    /// Whether programs on the node can reach the port through 127.0.0.1. IPv6 has no equivalent for ::1.
     package var isOnLoopback: Bool {
         family == .v4 && hostAddress.map { IPFamily.v4.loopback.contains($0) } ?? true
     }
@@ -37,9 +37,9 @@ package struct HostPortRule: Hashable, Sendable {
 package enum HostPortScript {
     package static let table = "tern-host-ports"
 
-    /// The script that replaces a family's whole table, or removes it when there are no ports. `reserved` are Service
-    /// addresses that the node answers itself, `ownPorts` the ports of the node's own programs, which keep them on
-    /// 127.0.0.1.
+    /// Returns the script that replaces a family's table, or removes it if there are no ports. Host ports do not apply
+    /// to `reserved`, the Service addresses that the node answers itself. On loopback they also do not apply to
+    /// `ownPorts`, on which the node's own programs listen.
     package static func text(
         _ all: [HostPortRule], family: IPFamily = .v4, reserved: [IPAddress] = [],
         ownPorts: [UInt16] = []
@@ -64,10 +64,10 @@ package enum HostPortScript {
             let ports = ownPorts.sorted().map(String.init).joined(separator: ", ")
             lines.append("    \(ip) daddr \(loopback) th dport { \(ports) } return")
         }
-        // The kernel sends nothing from ::1 over a link: a program on the node itself may have the port there. Clients
-        // that are bound to another address of the node reach the pod.
+        // Do not forward connections from ::1 to ::1, because the kernel never sends packets from ::1 over a link.
+        // Clients that bind another of the node's addresses still reach the pod.
         if family == .v6 { lines.append("    \(ip) saddr \(loopback) \(ip) daddr \(loopback) return") }
-        // A port at one address goes before the same port at all of them.
+        // Put rules for a specific host address before the wildcard rules, so that they take precedence.
         let order = rules.indices.sorted {
             (rules[$0].hostAddress == nil ? 1 : 0, $0) < (rules[$1].hostAddress == nil ? 1 : 0, $1)
         }

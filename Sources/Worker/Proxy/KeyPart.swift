@@ -5,10 +5,10 @@ import Network
 
 enum KeyPart {
     case address, transport, port
-    /// A number below that of the endpoints.
+    /// The index of an endpoint, from 0 to the number of endpoints minus 1.
     case count
 
-    /// Number of the type, its bytes, and whether it is kept in the machine's byte order (1) or the network's (2).
+    /// Returns nft's data type number, the size in bytes, and the byte order (1 for host, 2 for network).
     func kind(_ family: IPFamily) -> (type: UInt32, bytes: UInt32, order: UInt8) {
         switch self {
         case .address: (family == .v4 ? 7 : 8, UInt32(family.addressBytes), 2)
@@ -18,8 +18,8 @@ enum KeyPart {
         }
     }
 
-    /// An expression that gives keys of these parts, as a note on the set: `ip daddr . meta l4proto . th dport . numgen
-    /// random mod 65536`.
+    /// Encodes the `typeof` expression that `nft` stores in a set's user data and needs to print the set, such as `ip
+    /// daddr . meta l4proto . th dport . numgen random mod 65536`.
     static func example(_ parts: [KeyPart], _ family: IPFamily) -> [UInt8] {
         let all = parts.enumerated().flatMap { at, part in note(UInt8(at), part.example(family)) }
         return expression(13, all)
@@ -27,7 +27,7 @@ enum KeyPart {
 
     private func example(_ family: IPFamily) -> [UInt8] {
         switch self {
-        // A field by its header and its number there.
+        // A payload expression names a protocol header and a field in it, both by nft's internal numbers.
         case .address: Self.expression(7, Self.note(0, family == .v4 ? 12 : 13) + Self.note(1, family == .v4 ? 12 : 9))
         case .port: Self.expression(7, Self.note(0, 11) + Self.note(1, 2))
         case .transport: Self.expression(9, Self.note(0, 16))
@@ -39,5 +39,6 @@ enum KeyPart {
 
     static func note(_ type: UInt8, _ value: UInt32) -> [UInt8] { note(type, RuleExpression.ofHost(value)) }
 
+    /// Encodes one attribute of nft's user data: type, length and value.
     static func note(_ type: UInt8, _ value: [UInt8]) -> [UInt8] { [type, UInt8(value.count)] + value }
 }

@@ -2,10 +2,10 @@
 import Network
 
 package enum MapValue: Hashable, Sendable {
-    /// The element of a set.
+    /// The key is an element of a set and has no value.
     case member
     case verdict(Verdict)
-    /// Each new connection goes to one of these, through a chain that Services share.
+    /// Each new connection goes to one of these endpoints, chosen by a chain that several Services share.
     case spread([ServiceTarget], SpreadChain.Front)
 
     /// The shared chain that this value needs.
@@ -44,7 +44,8 @@ struct ElementChanges {
     private(set) var removed: [String: [SetElement]] = [:]
     private(set) var added: [String: [SetElement]] = [:]
 
-    /// For one key, elements at the same index of `elements` have the same key in the kernel.
+    /// Records the changes from `old` to `new` for one key. Elements are compared by index, because elements at the
+    /// same index of `elements` have the same kernel key.
     mutating func add(_ key: MapKey, _ old: MapValue?, _ new: MapValue?) {
         guard old != new else { return }
         let (old, new) = (old?.elements(key) ?? [], new?.elements(key) ?? [])

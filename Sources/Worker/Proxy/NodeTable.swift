@@ -4,12 +4,12 @@
 import API
 import Network
 
-/// A Service that this node answers itself, and where.
+/// A Service that this node answers itself, and the local port that serves it.
 package struct LocalService: Hashable, Sendable {
     package var address: IPAddress
     package var port: UInt16
     package var transports: [TransportProtocol]
-    /// The port on which the node answers, at the same address.
+    /// The port to which connections are redirected. The address stays the same.
     package var listeningPort: UInt16
 
     package init(address: IPAddress, port: UInt16, transports: [TransportProtocol], listeningPort: UInt16) {
@@ -24,7 +24,7 @@ package enum NodeTable {
     package static let name = "tern-node"
     package static let originName = "tern-origin"
 
-    /// The tables of all families that have such a Service.
+    /// Returns the script for the tables of all IP families that `services` use.
     package static func text(_ services: [LocalService]) -> String {
         families(services).map { family in text(services.filter { $0.address.family == family }, family) }.joined()
     }
@@ -33,9 +33,9 @@ package enum NodeTable {
         Set(services.map(\.address.family)).sorted()
     }
 
-    /// The tables that check the source addresses of pods' packets. They are separate, since not every kernel can look
-    /// up routes (`nft_fib`); without them the node works, but its pods can send from any address. Packets are checked
-    /// after address translation, because a machine may have other routes for its additional addresses.
+    /// Returns the script for the anti-spoofing tables. They are separate because they need `nft_fib`, which some
+    /// kernels lack; such a node still works, but its pods can send from any address. The check runs after DNAT,
+    /// because a machine may have different routes for its additional addresses.
     package static func origins(_ services: [LocalService]) -> String {
         families(services).map { family in
             let (ip, others) = (family.keyword, family == .v4 ? "" : " ip6 saddr != { ::, fe80::/10 }")
@@ -53,13 +53,13 @@ package enum NodeTable {
         }.joined()
     }
 
-    /// The node's ends of its pods' links, as the plugin `ptp` names them. Where the node's routes lead back to the
-    /// link on which a packet came, its sender has that address. So a second address of a pod needs only a route. Links
-    /// of other plugins have other names or belong to a bridge.
+    /// Matches the node's ends of the pods' links, as the `ptp` plugin names them. A packet from such a link is
+    /// accepted only if the route to its source leads back to that link, so giving a pod a second address takes only a
+    /// route. Links of other plugins are not checked, because they have other names or belong to a bridge.
     private static let podLinks = "veth*"
 
-    /// The script of one family's table. Its chains run before those of host ports and Services, which do not see the
-    /// packets that it translates.
+    /// Returns the script for one family's table. Its chains run before those for host ports and Services, so its
+    /// redirects take precedence.
     private static func text(_ services: [LocalService], _ family: IPFamily) -> String {
         let ip = family.keyword
         let translations = services.flatMap { service in

@@ -6,8 +6,9 @@ import Network
 package enum PolicyScript {
     package static let table = "tern-policies"
 
-    /// The script that replaces the family's whole table, or removes it when no pod is restricted. Connections to
-    /// `services`, which the node answers itself, arrive at the port on which it listens.
+    /// Returns the script that replaces the family's table, or removes it if no pod is restricted. `services` are the
+    /// Services that the node answers itself. Their connections are redirected before they are filtered, so an egress
+    /// rule for the Service's port must also allow the listening port.
     package static func text(
         _ firewall: PodFirewall, family: IPFamily = .v4, services: [LocalService] = []
     ) -> String {
@@ -66,7 +67,7 @@ private struct PolicyTable {
         family == .v6 ? ["    icmpv6 type { 133, 134, 135, 136 } accept"] : []
     }
 
-    /// An address in a chain's name, which has no colons.
+    /// Formats an address for use in a chain's name, which cannot contain colons.
     private static func name(_ address: IPAddress) -> String {
         String(address.description.map { $0 == ":" ? "." : $0 })
     }
@@ -92,7 +93,8 @@ private struct PolicyTable {
         ]
     }
 
-    /// The valid addresses and ranges of this family among `texts`. Nothing else may get into a script.
+    /// Returns the valid addresses and CIDRs of this family in `texts`, reformatted so that no raw text enters a
+    /// script.
     private func ranges(_ texts: [String]) -> [String] {
         texts.compactMap { text in
             let address = IPAddress(text).map { CIDR($0) }
@@ -100,7 +102,8 @@ private struct PolicyTable {
         }
     }
 
-    /// The lines that let a rule's connections pass; to the node's own services only from pods.
+    /// Returns the nftables rules that allow the connections of one policy rule. `end` is the field that holds the
+    /// peer: `saddr` for ingress, `daddr` for egress. Egress rules also allow the listening ports of `services`.
     private func conditions(_ number: Int, _ rule: PodFirewall.Rule, _ end: String) -> [String] {
         var place = ""
         if let peers = rule.peers {

@@ -1,6 +1,6 @@
-// A Service and an EndpointSlice as the proxy needs them: compact values, read once from the API's trees. Addresses
-// become numbers here; invalid ones, and those that no Service may have, are left out. A Service with addresses of both
-// families is two values, one for each family's rules.
+// Compact forms of a Service and an EndpointSlice for the proxy, parsed once from their JSON. Invalid addresses are
+// dropped, and so are special ones (`isSpecial`: unspecified, loopback, link-local and multicast). A dual-stack Service
+// becomes two values, one for each IP family.
 import API
 import Network
 
@@ -21,7 +21,7 @@ package enum TransportProtocol: String, Hashable, Comparable, Sendable {
     }
 }
 
-/// A port of a service by name; services and slices are matched by it.
+/// The name and protocol of a port, by which Service ports are matched with EndpointSlice ports.
 package struct PortKey: Hashable, Comparable, Sendable {
     package var name: String
     package var transport: TransportProtocol
@@ -40,17 +40,18 @@ package struct ServicePort: Hashable, Sendable {
 package struct ProxyService: Hashable, Sendable {
     package var namespace: String
     package var name: String
-    /// The creation time in RFC 3339. The older of two Services keeps an address that both ask for.
+    /// The creation time in RFC 3339. If two Services claim the same address, the older one gets it.
     package var created: String
     package var clusterAddress: IPAddress
     package var externalAddresses: [IPAddress]
     package var balancerAddresses: [IPAddress]
     /// The load balancer addresses that workers announce.
     package var announcedAddresses: [IPAddress]
-    /// The clients that may use the load balancer's addresses; empty for all. Ranges of one family leave the other
-    /// family open.
+    /// The `loadBalancerSourceRanges` of this IP family. If there are none, all clients of this family are allowed.
     package var sourceRanges: [CIDR]
+    /// Whether `externalTrafficPolicy` is `Local`.
     package var keepsExternalLocal: Bool
+    /// Whether `internalTrafficPolicy` is `Local`.
     package var keepsInternalLocal: Bool
     /// The duration of ClientIP affinity; 0 if there is none.
     package var affinitySeconds: UInt32
@@ -58,7 +59,7 @@ package struct ProxyService: Hashable, Sendable {
     package var healthCheckNodePort: UInt16
     package var ports: [ServicePort]
 
-    /// Labels whose Services belong to another proxy.
+    /// The proxy ignores Services that have one of these labels.
     static let foreignLabels = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]
 
     /// Reads a Service. Returns nil if this family's proxy ignores it: it is headless, an ExternalName, another
@@ -98,8 +99,8 @@ package struct ProxyService: Hashable, Sendable {
         }
     }
 
-    /// The service's one address of the family. The second of `clusterIPs` counts only beside a first one of the other
-    /// family: no other was allocated.
+    /// Returns the Service's cluster IP in this family, or nil if it has none. The second entry of `clusterIPs` is
+    /// considered only if the first belongs to the other family, because a Service gets at most one address per family.
     private static func clusterAddress(_ spec: JSON, _ family: IPFamily) -> IPAddress? {
         let texts = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
         guard let first = (texts.first ?? spec["clusterIP"]?.string).flatMap({ IPAddress($0) }) else {
@@ -116,14 +117,14 @@ package struct ProxyService: Hashable, Sendable {
     package var key: String { "\(namespace)/\(name)" }
 }
 
-/// One address and port behind a service port.
+/// An endpoint of one Service port.
 package struct ProxyEndpoint: Hashable, Sendable {
     package var target: ServiceTarget
     package var isReady: Bool
     package var isServing: Bool
     package var isTerminating: Bool
     package var isLocal: Bool
-    /// The zones and nodes that should use it (topology hints).
+    /// The zones and nodes that should use this endpoint (topology hints).
     package var zoneHints: [String]
     package var nodeHints: [String]
 
@@ -145,7 +146,7 @@ package struct ProxySlice: Hashable, Sendable {
     /// `namespace/name` of the service.
     package var service: String
     package var name: String
-    /// All its endpoints have addresses of this family.
+    /// The IP family of all endpoints in the slice.
     package var family: IPFamily
     package var endpoints: [PortKey: [ProxyEndpoint]]
 

@@ -1,13 +1,13 @@
-// The bytes of one nftables transaction, as nfnetlink wants them: a begin, messages for tables, chains, sets, elements
-// and rules, an end. No I/O. libnftables reads all chains and sets of the machine before each command, which takes 0.1
-// s with 10,000 services; these messages make that unnecessary.
+// Encodes one nftables transaction as nfnetlink messages: a begin marker, messages for tables, chains, sets, elements
+// and rules, and an end marker. The proxy uses this instead of libnftables, which reads all chains and sets of the
+// machine before each command and so takes 0.1 s with 10,000 Services. No I/O.
 import API
 import CLinux
 import Network
 
 package struct RuleBatch {
-    /// Largest list of elements in one message: lengths of attributes have 16 bits, and names of chains up to 255
-    /// bytes.
+    /// The maximum number of set elements per message. Attribute lengths have only 16 bits, and one element can contain
+    /// a chain name of up to 255 bytes.
     static let elementsPerMessage = 150
 
     /// Message types that frame a transaction.
@@ -15,7 +15,7 @@ package struct RuleBatch {
 
     private(set) var bytes: [UInt8] = []
     private let table: String
-    /// The family of the table: addresses in it have its length.
+    /// The table's IP family, which determines the size of addresses.
     let family: IPFamily
     private var sequence: UInt32 = 0
     private var sets: UInt32 = 0
@@ -27,10 +27,10 @@ package struct RuleBatch {
         control(Self.begin)
     }
 
-    /// Whether anything stands between begin and end.
+    /// Whether the batch has no messages apart from the begin marker.
     package var isEmpty: Bool { sequence <= 1 }
 
-    /// The finished batch, and the number of its last message, which asks for an acknowledgement.
+    /// Completes the batch. Returns its bytes and the sequence number of the message that requests an acknowledgement.
     package mutating func finish() -> (bytes: [UInt8], last: UInt32) {
         let last = sequence - 1
         // Flags are in bytes 6 and 7 of a message's header.
@@ -77,7 +77,7 @@ package struct RuleBatch {
         }
     }
 
-    /// The parts of a rule in their order.
+    /// Appends a rule to a chain. The rule consists of the expressions of all `parts`, in order.
     mutating func addRule(_ chain: String, _ parts: [RuleExpression]...) {
         message(NFT_MSG_NEWRULE, flags: NLM_F_CREATE | NLM_F_APPEND) { batch in
             batch.text(NFTA_RULE_TABLE.rawValue, batch.table)
@@ -120,7 +120,7 @@ package struct RuleBatch {
         }
     }
 
-    /// A map without a name that one rule refers to by the number returned. Its elements come before the rule.
+    /// Adds an anonymous map with its elements, and returns the ID by which one later rule can refer to it.
     mutating func addAnonymousMap(_ declaration: SetDeclaration, _ elements: [SetElement]) -> UInt32 {
         sets += 1
         let id = sets
@@ -138,7 +138,7 @@ package struct RuleBatch {
 
     // MARK: - Attributes
 
-    /// A number in network order.
+    /// Appends an attribute with a 32-bit number in network byte order.
     mutating func number(_ type: UInt32, _ value: UInt32) {
         attribute(type, (0..<4).map { UInt8(truncatingIfNeeded: value >> (24 - 8 * $0)) })
     }

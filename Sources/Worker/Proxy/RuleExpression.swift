@@ -4,7 +4,7 @@ import API
 import CLinux
 import Network
 
-/// The fate of a packet when a rule matches.
+/// An nftables verdict. `leave` is `return`.
 package enum Verdict: Hashable, Sendable {
     case drop, accept, leave
     case jump(String), goto(String)
@@ -28,7 +28,7 @@ package enum Verdict: Hashable, Sendable {
     }
 }
 
-/// The place in the packets' way at which a chain runs. Numbers are the kernel's.
+/// The netfilter hook to which a base chain is attached. The raw values of `Place` are the kernel's hook numbers.
 struct ChainHook {
     enum Place: UInt32 { case prerouting, input, forward, output, postrouting }
     var type: String
@@ -39,9 +39,9 @@ struct ChainHook {
 enum RuleExpression {
     /// The registers that hold values while a rule runs.
     enum Register {
-        /// 16 bytes each.
+        /// The first two 16-byte registers.
         case first, second
-        /// A position in the registers, which form one row of 4-byte words: after this many addresses and words.
+        /// The 4-byte register at the given offset from the start, used to concatenate the fields of a key.
         case behind(addresses: Int = 0, words: Int = 0)
 
         func number(_ family: IPFamily) -> UInt32 {
@@ -72,13 +72,14 @@ enum RuleExpression {
     case storeMark
     case loadConnectionState
     case loadConnectionStatus
-    /// The kind of an address in the node's routing table.
+    /// Loads the address type from the routing table (`fib ... type`), such as local or unicast.
     case loadKind(of: Field)
     case compare([UInt8], isEqual: Bool = true)
     case bits(mask: [UInt8], toggle: [UInt8])
     case lookup(String, map: MapResult = .none, isInverted: Bool = false, id: UInt32 = 0)
     case value([UInt8], Register)
     case random(below: UInt32, Register = .first)
+    /// Adds the value in the first register to a set, or refreshes its timeout.
     case remember(in: String, milliseconds: UInt64)
     /// Destination NAT to the address in the first register and the port in the given register.
     case translate(port: Register, isRange: Bool)
@@ -88,9 +89,10 @@ enum RuleExpression {
 
     enum MapResult { case none, verdict, value }
 
+    /// The address type `RTN_LOCAL`, for comparison after `loadKind`.
     static let isLocal = ofHost(UInt32(2))
 
-    /// A number in the machine's byte order, as marks and states are kept.
+    /// Encodes a number in host byte order, in which the kernel stores marks and connection states.
     static func ofHost(_ value: UInt32) -> [UInt8] { withUnsafeBytes(of: value) { Array($0) } }
 
     func encode(into list: inout RuleBatch) {
@@ -187,7 +189,7 @@ enum RuleExpression {
         case .masquerade: out.number(NFTA_MASQ_FLAGS.rawValue, 0x10)
         case .reject(let withReset):
             out.number(NFTA_REJECT_TYPE.rawValue, withReset ? 1 : 0)
-            // "Port unreachable" has a number of its own in each family's ICMP.
+            // The code for "port unreachable" is 3 in ICMP and 4 in ICMPv6.
             out.attribute(NFTA_REJECT_ICMP_CODE.rawValue, [withReset ? 0 : (out.family == .v4 ? 3 : 4)])
         default: preconditionFailure("\(self) is no action")
         }

@@ -12,7 +12,9 @@ package final class RuleKeeper {
     private let place: ProxyPlace
     private let logger: Logger
     private var ledger = RuleLedger()
+    /// Whether the kernel's table matches `ledger`, so that incremental updates are possible.
     private var isInPlace = false
+    /// The unreferenced chains that await deletion, each with the time at which it was emptied.
     private var stale: [String: ContinuousClock.Instant] = [:]
 
     package init(place: ProxyPlace, logger: Logger) throws(NetlinkError) {
@@ -21,11 +23,12 @@ package final class RuleKeeper {
         self.logger = logger
     }
 
-    /// The kernel refused the last rules, or chains wait to be deleted: `apply` must be called again soon, even without
-    /// changes.
+    /// Whether `apply` must be called again soon even without changes, because the table is not installed or chains
+    /// await deletion.
     package var hasWork: Bool { !isInPlace || !stale.isEmpty }
 
-    /// Makes the kernel agree with `state`; `changed` names the services that differ from the last call.
+    /// Updates the kernel's table to match `state`. `changed` has the keys of the Services that changed since the last
+    /// call.
     package func apply(_ state: ServiceState, changed: Set<String>) throws(NetlinkError) {
         guard isInPlace else { return try makeAfresh(state) }
         do {
@@ -41,7 +44,7 @@ package final class RuleKeeper {
         }
     }
 
-    /// Makes the table afresh when another program has removed it; returns whether that was so.
+    /// Recreates the table if another program has removed it. Returns whether it did.
     package func repair(_ state: ServiceState) throws(NetlinkError) -> Bool {
         guard isInPlace, try !socket.hasTable(ServiceTable.name, place.family) else { return false }
         try makeAfresh(state)
@@ -54,6 +57,7 @@ package final class RuleKeeper {
         ledger = RuleLedger()
         var batch = RuleBatch(table: ServiceTable.name, family: place.family)
         ServiceTable(podNetwork: place.podNetwork, localAddresses: Array(place.reserved.addresses)).write(&batch)
+        // Ignore the returned chains: a new table has no stale ones.
         _ = ledger.update(changes(state.keys, state), &batch)
         try commit(&batch)
         isInPlace = true

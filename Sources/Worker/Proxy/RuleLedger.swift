@@ -3,9 +3,10 @@
 import API
 import Network
 
-/// A service's claim to an element of a map.
+/// A Service's claim to a map key. If several Services claim the same key, the smallest claim wins.
 struct MapClaim: Hashable, Comparable {
-    /// The API allocates cluster addresses, users write external ones: a claim to a cluster address comes first.
+    /// Whether the address is not the Service's cluster IP. Such claims lose, because users can enter any external
+    /// address, whereas the API server allocates cluster IPs.
     var isExternal: Bool
     var created: String
     var service: String
@@ -17,7 +18,7 @@ struct MapClaim: Hashable, Comparable {
     }
 }
 
-/// The rules that one service has from now on.
+/// The new rules of one Service.
 package struct ServiceChange: Sendable {
     package var key: String
     package var created: String
@@ -34,8 +35,9 @@ package struct ServiceChange: Sendable {
 
 package struct RuleLedger: Sendable {
     private var services: [String: ServiceRules] = [:]
+    /// All claims to each map key, sorted so that the winning claim is first.
     private var claims: [MapKey: [MapClaim]] = [:]
-    /// How many keys lead to each shared chain.
+    /// The number of map keys that refer to each shared chain.
     private var spreads: [SpreadChain: Int] = [:]
 
     package init() {}
@@ -43,9 +45,9 @@ package struct RuleLedger: Sendable {
     /// The value that the kernel's maps hold for a key.
     package func value(_ key: MapKey) -> MapValue? { claims[key]?.first?.value }
 
-    /// Takes the services' present rules and writes the changes for the kernel. Returns the chains that were written,
-    /// and those that nothing refers to any more: they are empty and must be deleted later, since kernels before 6.2
-    /// release the references to them only after a moment.
+    /// Records the Services' new rules and appends the differences to `batch`. Returns the chains that were written and
+    /// those that are no longer referenced. The latter are only emptied; the caller must delete them later, because
+    /// kernels before 6.2 release the references to them with a delay.
     package mutating func update(
         _ changes: [ServiceChange], _ batch: inout RuleBatch
     ) -> (written: [String], gone: [String]) {
@@ -70,7 +72,7 @@ package struct RuleLedger: Sendable {
         for (key, old) in before.sorted(by: { $0.key < $1.key }) { elements.add(key, old, value(key)) }
         let shared = countSpreads(before)
         gone += shared.gone.map(\.name)
-        // Elements go first, so that no chain that is emptied below is still referred to.
+        // Remove map elements first, so that none refers to a chain that is emptied below.
         write(elements.removed, areAdded: false, &batch)
         for chain in shared.new {
             batch.addChain(chain.name)
@@ -84,8 +86,8 @@ package struct RuleLedger: Sendable {
         return (written.keys.sorted() + shared.new.map(\.name), gone.sorted())
     }
 
-    /// Counts the shared chains' keys again where these changed. Returns the chains that are needed from now on, and
-    /// those that no key needs any more.
+    /// Updates the reference counts of the shared chains for the changed keys; `before` has their old values. Returns
+    /// the chains that have become necessary and those that are no longer used.
     private mutating func countSpreads(_ before: [MapKey: MapValue?]) -> (new: [SpreadChain], gone: [SpreadChain]) {
         var changes: [SpreadChain: Int] = [:]
         for (key, old) in before {
@@ -128,7 +130,8 @@ package struct RuleLedger: Sendable {
         }
     }
 
-    /// The default time-out of a set of clients. Each client gets its own, which a set takes only if it has a default.
+    /// The default timeout of a session affinity set. Each element gets its Service's timeout, but the kernel allows
+    /// per-element timeouts only in a set that has a default.
     private static let clientMilliseconds: UInt64 = 10_800_000
 
     private func write(_ elements: [String: [SetElement]], areAdded: Bool, _ batch: inout RuleBatch) {

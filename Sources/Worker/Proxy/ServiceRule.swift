@@ -4,7 +4,7 @@ import API
 import CLinux
 import Network
 
-/// An endpoint that packets are sent on to.
+/// An address and port to which packets are forwarded.
 package struct ServiceTarget: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var address: IPAddress
     package var port: UInt16
@@ -22,31 +22,33 @@ package struct ServiceTarget: Hashable, Comparable, Sendable, CustomStringConver
     var bytes: [UInt8] { address.bytes + portBytes + [0, 0] }
 }
 
-/// Which packets a rule is for.
+/// A condition on a packet's source address.
 package enum PacketSource: Hashable, Sendable {
     case anywhere
-    /// The node itself: its own addresses.
+    /// The source is one of the node's own addresses.
     case node
     case within(CIDR)
     case outside(CIDR)
 }
 
 package enum ServiceRule: Hashable, Sendable {
-    /// The endpoint must see the node's address, so that its answer passes this node.
+    /// Marks the packet for masquerading, so that the endpoint's replies return through this node.
     case masquerade(PacketSource)
+    /// Continues in the named chain (`goto`).
     case follow(String, PacketSource)
     /// Returns from this chain.
     case leave(PacketSource)
     case drop
-    /// Each new connection goes to one of these.
+    /// Forwards each new connection to one of these endpoints, chosen at random (DNAT).
     case spread(TransportProtocol, [ServiceTarget])
-    /// A client that this set remembers goes on in the chain.
+    /// Implements session affinity: if the client's address is in `set`, continues in `chain`.
     case returning(set: String, chain: String)
-    /// Sends the connection to one of these chains.
+    /// Continues in one of these chains, chosen at random.
     case choose([String])
+    /// Adds the client's address to a session affinity set for `seconds`.
     case remember(set: String, seconds: UInt32)
 
-    /// The bit of the packet mark that asks for masquerading; kube-proxy's.
+    /// The bit of the packet mark that requests masquerading. It is the same bit as kube-proxy's.
     static let masqueradeMark: UInt32 = 0x4000
 
     func write(to chain: String, _ batch: inout RuleBatch) {
@@ -89,9 +91,9 @@ package enum ServiceRule: Hashable, Sendable {
         ]
     }
 
-    /// Up to this many endpoints are chosen by a sequence of rules, the first with probability 1/n, the next with
-    /// 1/(n-1), and so on. Anonymous maps are avoided, because the kernel scans all maps for each one: 10,000 of them
-    /// take 20 s.
+    /// Up to this many endpoints are chosen by a sequence of rules: the first matches with probability 1/n, the next
+    /// with 1/(n-1), and so on. Only longer lists use an anonymous map, because the kernel scans all existing maps
+    /// whenever one is added; adding 10,000 takes 20 s.
     package static let rulesMax = 16
 
     private static func chance(oneOf left: Int) -> [RuleExpression] {

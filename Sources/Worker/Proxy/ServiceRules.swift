@@ -5,7 +5,7 @@
 import API
 import Network
 
-/// The key of an element, for every map; parts that a map has not are 0.
+/// The key of an element in any of the table's maps. Fields that the map does not use are ignored.
 package struct MapKey: Hashable, Comparable, Sendable {
     package var map: ServiceMap
     package var address: IPAddress
@@ -33,7 +33,7 @@ package struct MapKey: Hashable, Comparable, Sendable {
     }
 }
 
-/// Addresses and ports that no Service may take over on this node, beside addresses that are special everywhere.
+/// The addresses and ports that no Service may capture on this node, in addition to special addresses such as loopback.
 package struct ReservedPlaces: Sendable {
     /// Service addresses that the node answers itself.
     package var addresses: Set<IPAddress>
@@ -47,7 +47,7 @@ package struct ReservedPlaces: Sendable {
         self.nodePorts = nodePorts
     }
 
-    /// Whether no part of the cluster is at the address.
+    /// Whether the address is neither special nor used by a master or by this node.
     func isFree(_ address: IPAddress) -> Bool {
         !address.isSpecial && !addresses.contains(address) && !places.contains { $0.address == address }
     }
@@ -58,12 +58,12 @@ package struct ReservedPlaces: Sendable {
     }
 }
 
-/// The node that the rules are for, as one address family sees it.
+/// This node's settings for the rules of one IP family.
 package struct ProxyPlace: Sendable {
     package var node: String
     /// The node's address in this family; nil if it has none.
     package var nodeAddress: IPAddress?
-    /// The pod range. Its family is that of all the rules.
+    /// The cluster's pod CIDR, which also determines the IP family of the rules.
     package var podNetwork: CIDR
     package var reserved: ReservedPlaces
 
@@ -82,7 +82,7 @@ package struct ProxyPlace: Sendable {
 
 package struct ServiceRules: Hashable, Sendable {
     package private(set) var chains: [String: [ServiceRule]] = [:]
-    /// Sets of clients that stay with their endpoint.
+    /// The names of the sets that implement session affinity.
     package private(set) var clientSets: Set<String> = []
     package private(set) var elements: [MapKey: MapValue] = [:]
 
@@ -102,6 +102,8 @@ package struct ServiceRules: Hashable, Sendable {
         let name = "\(service.namespace)/\(service.name)/\(port.key.transport.rawValue)/\(port.key.name)"
         let transport = port.key.transport
         let (cluster, local) = ("cluster/\(name)", "local/\(name)")
+        // Decide which chains the port needs. A plain Service uses only the shared chains; session affinity and the
+        // external policy `Local` need chains of its own.
         let external = externalAddresses(service, port, place)
         let nodePort = place.reserved.nodePorts.contains(port.nodePort) ? 0 : port.nodePort
         let isExternal = !external.isEmpty || nodePort != 0
@@ -120,6 +122,7 @@ package struct ServiceRules: Hashable, Sendable {
         for address in service.announcedAddresses where place.reserved.isFree(address) {
             set(.announcedAddresses, address, .tcp, 0, .member)
         }
+        // Add the element for the cluster IP, then those for external traffic.
         let inner = service.keepsInternalLocal ? choice.local : choice.cluster
         if inner.isEmpty {
             set(.silentServices, service.clusterAddress, transport, port.port, Self.silence(choice))
@@ -143,12 +146,13 @@ package struct ServiceRules: Hashable, Sendable {
         elements[MapKey(map: map, address: address, transport: transport, port: port)] = value
     }
 
-    /// The verdict when no endpoint is usable. Packets are rejected only if the Service has no endpoint on any node.
+    /// The verdict when this node has no usable endpoint: drop if other nodes have one, and otherwise reject.
     private static func silence(_ choice: EndpointChoice) -> MapValue {
         .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
     }
 
-    /// The same rules, with each endpoint at the index that it has in `old` where possible.
+    /// Returns the same rules with each endpoint at the index that it has in `old` where possible, which minimizes
+    /// updates.
     func placed(like old: Self) -> Self {
         var rules = self
         for (key, value) in elements {
@@ -168,8 +172,8 @@ package struct ServiceRules: Hashable, Sendable {
         }
     }
 
-    /// The rules for external traffic. The policy `Local` keeps the client's address and uses this node's endpoints.
-    /// Pods and the node itself get any endpoint, as if their packets had gone out to the load balancer and come back.
+    /// Returns the rules for external traffic. With the policy `Local`, external clients keep their address and reach
+    /// only local endpoints. Pods and the node itself reach any endpoint, as they would through the load balancer.
     private func externalRules(
         _ service: ProxyService, _ choice: EndpointChoice, _ cluster: String, _ local: String, _ place: ProxyPlace
     ) -> [ServiceRule] {
@@ -184,8 +188,8 @@ package struct ServiceRules: Hashable, Sendable {
         return rules
     }
 
-    /// Adds the rules for a port's external addresses and node port. `chain` is nil if connections may go to any
-    /// endpoint.
+    /// Adds the map elements for a port's external addresses and node port. `chain` is the Service's own chain for
+    /// external traffic, or nil if a shared chain is enough.
     private mutating func addExternal(
         _ addresses: [IPAddress], _ nodePort: UInt16, _ port: ServicePort, _ chain: String?,
         _ service: ProxyService, _ choice: EndpointChoice
@@ -207,13 +211,15 @@ package struct ServiceRules: Hashable, Sendable {
         if !isServed { set(.silentNodePorts, none, transport, nodePort, Self.silence(choice)) }
     }
 
+    /// Adds a chain that enforces `loadBalancerSourceRanges` on the load balancer's addresses.
     private mutating func guardBalancer(
         _ service: ProxyService, _ port: ServicePort, _ chain: String, _ place: ProxyPlace
     ) {
         let addresses = service.balancerAddresses.filter { place.reserved.allows($0, port.port) }
         guard !service.sourceRanges.isEmpty, !addresses.isEmpty else { return }
         var rules = service.sourceRanges.map { ServiceRule.leave(.within($0)) }
-        // A node that has the balancer's address itself also uses it as the source of its packets to the balancer.
+        // If the node is allowed, allow the load balancer's addresses too. A node that holds such an address also uses
+        // it as the source when it connects to the load balancer.
         if let own = place.nodeAddress, service.sourceRanges.contains(where: { $0.contains(own) }) {
             rules += addresses.map {
                 .leave(.within(CIDR($0)))
@@ -225,8 +231,8 @@ package struct ServiceRules: Hashable, Sendable {
         }
     }
 
-    /// A chain that sends each new connection to one of the endpoints at random, or to the one that the client had
-    /// before.
+    /// Adds a chain that forwards each new connection to a random endpoint or, with session affinity, to the endpoint
+    /// that the client used before.
     private mutating func addChain(
         _ chain: String, _ name: String, _ endpoints: [ProxyEndpoint], _ service: ProxyService,
         _ transport: TransportProtocol
@@ -238,7 +244,7 @@ package struct ServiceRules: Hashable, Sendable {
         }
         var (returning, all): ([ServiceRule], [String]) = ([], [])
         for target in endpoints.map(\.target) {
-            // nftables' names have no colons.
+            // Replace the colons of IPv6 addresses, which nftables does not allow in names.
             let address = String(target.address.description.map { $0 == ":" ? "." : $0 })
             let place = "\(name)/\(address)/\(target.port)"
             let (set, own) = ("clients/\(place)", "endpoint/\(place)")

@@ -52,19 +52,19 @@ package struct ServiceState: Sendable {
         return changed
     }
 
-    /// All services, for rules that are made afresh.
+    /// The keys of all Services, for rebuilding the whole table.
     package var keys: Set<String> { Set(services.keys) }
 
     package func service(_ key: String) -> ProxyService? { services[key] }
 
-    /// The endpoints of a service's port, each address once.
+    /// Returns the endpoints of a Service port from all its slices, sorted and without duplicates.
     package func endpoints(_ service: String, _ port: PortKey) -> [ProxyEndpoint] {
         let all = (slices[service] ?? [:]).sorted { $0.key < $1.key }.flatMap { $0.value.endpoints[port] ?? [] }
         var seen: Set<ServiceTarget> = []
         return all.sorted { $0.target < $1.target }.filter { seen.insert($0.target).inserted }
     }
 
-    /// Services that a load balancer asks this node about: the port, and how many ready endpoints the node has.
+    /// The Services that have a `healthCheckNodePort`, each with its number of ready endpoints on this node.
     package var healthChecks: [ServiceHealth] {
         healthChecked.sorted().compactMap { key in
             guard let service = services[key] else { return nil }
@@ -80,8 +80,8 @@ package struct ServiceState: Sendable {
         return Set(local.map(\.target.address))
     }
 
-    /// The addresses that workers announce, and whether this node can serve them: with policy `Local` only while it has
-    /// a ready endpoint. An address that the node needs for itself is left out.
+    /// Returns the load balancer addresses that workers announce, each with whether this node can serve it. With the
+    /// policy `Local`, that requires a ready local endpoint. Addresses in `reserved` are left out.
     package func announcedAddresses(except reserved: ReservedPlaces) -> [IPAddress: Bool] {
         var found: [IPAddress: Bool] = [:]
         for key in announced {
@@ -95,7 +95,7 @@ package struct ServiceState: Sendable {
     }
 }
 
-/// The answer of `healthCheckNodePort` for one service.
+/// The data that a Service's `healthCheckNodePort` reports.
 package struct ServiceHealth: Hashable, Sendable {
     package var namespace: String
     package var name: String

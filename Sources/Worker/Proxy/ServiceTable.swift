@@ -5,17 +5,17 @@ import API
 import CLinux
 import Network
 
-/// The maps and sets of the table. An element belongs to the services that ask for it.
+/// The table's maps and sets that hold per-Service elements.
 package enum ServiceMap: String, CaseIterable, Sendable {
     case services, nodePorts = "node-ports"
-    /// Services without endpoints: packets to them are refused or dropped.
+    /// The Service ports without usable endpoints. Packets to them are rejected or dropped.
     case silentServices = "silent-services", silentNodePorts = "silent-node-ports"
-    /// The Services that only certain sources may use.
+    /// The load balancer addresses that have `loadBalancerSourceRanges`.
     case guardedServices = "guarded-services"
     case clusterAddresses = "cluster-addresses"
-    /// Addresses of load balancers for which workers answer.
+    /// The load balancer addresses that workers announce.
     case announcedAddresses = "announced-addresses"
-    /// Endpoints of this node: connections from an endpoint to itself are masqueraded.
+    /// The endpoints on this node. A connection from such an endpoint to itself is masqueraded.
     case hairpins
 
     var declaration: SetDeclaration {
@@ -42,7 +42,7 @@ package struct ServiceTable: Sendable {
         self.localAddresses = localAddresses.filter { $0.family == podNetwork.family }.sorted()
     }
 
-    /// Replaces the whole table; services are added behind it in the same transaction.
+    /// Replaces the table with one that has no Services. The caller adds them to the same transaction.
     func write(_ batch: inout RuleBatch) {
         batch.addTable()
         batch.deleteTable()
@@ -57,6 +57,8 @@ package struct ServiceTable: Sendable {
         writeHooks(&batch)
     }
 
+    /// Matches the conntrack state `new`. `isInvalid` matches the state `invalid`, and `isTranslated` the status
+    /// `dnat`.
     private static let isNew: [RuleExpression] = states(8)
     private static let isInvalid: [RuleExpression] = states(1)
     private static let isTranslated: [RuleExpression] = [
@@ -77,8 +79,8 @@ package struct ServiceTable: Sendable {
     /// Loads the destination as the key `protocol . port`.
     static let port: [RuleExpression] = [.loadProtocol(), .load(.destinationPort, .behind(words: 1))]
 
-    /// Packets to loopback and link-local addresses, and to addresses that the node answers itself, leave the chain
-    /// first: no Service may take them over, whatever the API says.
+    /// Writes the chain that looks up Services. It first returns for loopback and link-local addresses and for those
+    /// that the node answers itself, so that no Service can capture them.
     private func writeServices(_ batch: inout RuleBatch) {
         let chain = "find-service"
         for range in [batch.family.loopback, batch.family.linkLocal] {
@@ -106,7 +108,7 @@ package struct ServiceTable: Sendable {
             "find-silent-node-port",
             ServiceRule.match(.destination, batch.family.loopback, isInside: false), Self.port,
             [.lookup(ServiceMap.silentNodePorts.rawValue, map: .verdict)])
-        // A packet that is still addressed to a Service here has a port that the Service does not have.
+        // Reject packets that still have a Service's address after DNAT: their port is not one of the Service's.
         for addresses in [ServiceMap.clusterAddresses, .announcedAddresses] {
             batch.addRule(
                 "check-address",
@@ -131,7 +133,7 @@ package struct ServiceTable: Sendable {
         hook("filter-input", "filter", .input, 0)
         hook("filter-forward", "filter", .forward, 0)
         hook("filter-output", "filter", .output, 0)
-        // Packets that connection tracking does not know are not translated back: a pod would answer them with a reset.
+        // Drop packets that conntrack marks as invalid. Their NAT is not reversed, so a pod would answer with a reset.
         batch.addRule(
             "filter-forward",
             ServiceRule.match(.destination, podNetwork, isInside: true), Self.isInvalid, [.verdict(.drop)])
@@ -146,6 +148,7 @@ package struct ServiceTable: Sendable {
         writeMasquerading(&batch)
     }
 
+    /// Masquerades packets that carry the masquerade mark, and connections from a local endpoint to itself (hairpin).
     private func writeMasquerading(_ batch: inout RuleBatch) {
         let mark = RuleExpression.ofHost(ServiceRule.masqueradeMark)
         let none = RuleExpression.ofHost(0)

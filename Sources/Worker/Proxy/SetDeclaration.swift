@@ -17,7 +17,7 @@ struct SetDeclaration {
         if value != .none { flags |= NFT_SET_MAP.rawValue }
         if timeoutMilliseconds > 0 { flags |= NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue }
         out.number(NFTA_SET_FLAGS.rawValue, flags)
-        // The type of a joined key is the types of its parts, 6 bits each.
+        // The type of a concatenated key packs the types of its parts, 6 bits each.
         let parts = key.map { $0.kind(out.family) }
         out.number(NFTA_SET_KEY_TYPE.rawValue, parts.reduce(0) { $0 << 6 | $1.type })
         out.number(NFTA_SET_KEY_LEN.rawValue, parts.reduce(0) { $0 + $1.bytes })
@@ -41,7 +41,7 @@ struct SetDeclaration {
         let order = key.count == 1 ? UInt32(key[0].kind(family).order) : 0
         let keyOrder = KeyPart.note(0, order)
         guard key.contains(.count), !isAnonymous else { return keyOrder }
-        // Numbers have no type that the program could name: it reads examples of expressions instead.
+        // `nft` has no named type for a plain number, so describe the key and the value with `typeof` expressions.
         return keyOrder + KeyPart.note(1, 0) + KeyPart.note(3, KeyPart.example(key, family))
             + KeyPart.note(4, KeyPart.example([.address, .port], family))
     }

@@ -6,8 +6,8 @@ import CLinux
 import Network
 
 package struct SpreadChain: Hashable, Comparable, Sendable {
-    /// How a packet was addressed. At an address of another kind than a cluster address, and at a node port, the
-    /// endpoint must see the node's address, so that its answer passes this node.
+    /// The kind of address at which a connection arrived. Connections to external addresses and node ports are
+    /// masqueraded, so that the endpoint's replies return through this node.
     package enum Front: String, Sendable { case cluster, external, nodePort = "node-port" }
 
     package var front: Front
@@ -20,8 +20,9 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
 
     package var name: String { "\(front.rawValue)-endpoints-\(count)" }
 
-    /// The second lookup serves packets that are in flight while an endpoint is removed. The verdict and the endpoint
-    /// are looked up separately, and the first endpoint always exists.
+    /// Writes the chain's rules. The first picks a random index among the endpoints. The second falls back to index 0,
+    /// which always exists: the chain and the endpoint are looked up separately, so a packet can pick an index that an
+    /// update has just removed.
     func write(_ batch: inout RuleBatch) {
         if front != .cluster { batch.addRule(name, ServiceRule.mark) }
         for choices in count > 1 ? [count, 1] : [1] {
@@ -46,11 +47,11 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
     }
 }
 
-/// The endpoints by number behind each key of `services` and `node-ports`.
+/// The maps from a Service's key plus an index to an endpoint.
 enum EndpointMap: String, CaseIterable, Sendable {
     case services = "endpoints", nodePorts = "node-port-endpoints"
 
-    /// The map that belongs to a front's one.
+    /// The endpoint map for keys of the map `front`.
     init(_ front: ServiceMap) { self = front == .nodePorts ? .nodePorts : .services }
 
     var declaration: SetDeclaration {

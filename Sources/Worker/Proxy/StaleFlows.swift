@@ -12,7 +12,7 @@ package struct StaleFlows: Sendable {
 
     package init() {}
 
-    /// A copy that applies ports of the node at these addresses.
+    /// Returns a copy in which node ports and host ports match at these addresses of the node.
     package func at(nodeAddresses: Set<IPAddress>) -> Self {
         var copy = self
         copy.nodeAddresses = nodeAddresses
@@ -21,7 +21,8 @@ package struct StaleFlows: Sendable {
 
     package var isEmpty: Bool { fronts.isEmpty && nodePorts.isEmpty }
 
-    /// A service without a serving endpoint is left out: its clients are refused, and there is nothing better for them.
+    /// Adds a Service's UDP ports. Ports without a serving endpoint are skipped, because their flows have no better
+    /// destination.
     package mutating func add(_ service: ProxyService, _ state: ServiceState) {
         for port in service.ports where port.key.transport == .udp {
             let serving = Set(state.endpoints(service.key, port.key).filter(\.isServing).map(\.target))
