@@ -10,7 +10,7 @@ import Synchronization
 
 /// The addresses of load balancers, as this node sees them.
 package struct AnnouncedAddresses: Hashable, Sendable {
-    /// All that workers answer for.
+    /// The addresses that any worker announces.
     package var known: Set<IPAddress>
     /// The addresses that this node can serve.
     package var served: Set<IPAddress>
@@ -62,7 +62,7 @@ package final class AddressAnnouncer: Sendable {
     }
 }
 
-/// News for the thread, and a pipe that wakes it.
+/// Passes updates to the announcer's thread, and wakes it through a pipe.
 private final class Mailbox: Sendable {
     struct Content {
         var addresses = AnnouncedAddresses()
@@ -88,7 +88,8 @@ private final class Mailbox: Sendable {
         close(writer)
     }
 
-    /// Changes the content and wakes the reader. The write may fail, because a full pipe wakes the reader too.
+    /// Changes the content and wakes the thread. A failed write is harmless: it means that the pipe is full, so the
+    /// thread wakes anyway.
     func change(_ body: (inout Content) -> Void) {
         content.withLock { body(&$0) }
         var byte: UInt8 = 0
@@ -102,12 +103,12 @@ private final class Mailbox: Sendable {
     }
 }
 
-/// The thread. Nothing else touches its state.
+/// The loop of the announcer's thread. No other thread accesses its state.
 private final class AnnouncerLoop {
-    /// How often the node's devices are read again: one may have come back with another address.
+    /// How often the node's devices are listed again, because one may have been recreated with a different address.
     static let lookMilliseconds: Int64 = 5_000
     static let conflictsMax = 100
-    /// A worker that takes over an address may be heard before its beacon is.
+    /// A conflict is reported only after this long, because a worker's announcement may arrive before its first beacon.
     static let conflictMilliseconds: Int64 = 1_000
 
     private struct Network {
@@ -122,7 +123,8 @@ private final class AnnouncerLoop {
     private var arranged = AnnouncedAddresses()
     private var nextLook: Int64 = 0
     private var lastError = ""
-    /// The time since which another machine has also used an address; nil once that was reported.
+    /// The addresses that another machine also uses, each with the time at which that was first seen, or nil once it
+    /// has been reported.
     private var conflicts: [IPAddress: Int64?] = [:]
 
     init(_ mailbox: Mailbox, _ nodeAddress: IPAddress, _ logger: Logger) {
@@ -153,8 +155,8 @@ private final class AnnouncerLoop {
         poll(&waits, nfds_t(waits.count), pause)
     }
 
-    /// Opens and closes devices as the addresses require, and tells each device's group which addresses the node can
-    /// serve.
+    /// Opens and closes the sockets of devices as the addresses require, and passes the addresses that this node can
+    /// serve to each device's election.
     private func arrange(_ wanted: AnnouncedAddresses, _ now: Int64) {
         arranged = wanted
         nextLook = now + Self.lookMilliseconds

@@ -28,8 +28,8 @@ package struct Containerd: Sendable {
 
     private var configurationFile: String { "\(dataDirectory)/containerd/config.toml" }
 
-    /// Makes sure that containerd answers, with its present configuration, and holds the sandbox image. Returns the
-    /// child process when it had to be started.
+    /// Ensures that containerd runs with the current configuration and has the sandbox image. Returns its process ID if
+    /// it had to be started, and nil if it was already running.
     package func ensureRunning(_ logger: Logger) throws -> pid_t? {
         var child: pid_t?
         let configuration = configuration(logger)
@@ -50,7 +50,7 @@ package struct Containerd: Sendable {
         return try Subprocess.launch(["containerd", "-c", configurationFile], environment: environment, log: logFile)
     }
 
-    /// The worker's settings and the operator's additions.
+    /// Returns the generated configuration, merged with the operator's drop-in files.
     private func configuration(_ logger: Logger) -> String {
         let (text, problems) = RuntimeAdditions(folder: "\(dataDirectory)/containerd/conf.d")
             .merged(into: configurationText(plugins: NetworkPlugins().gather(logger)))
@@ -58,7 +58,7 @@ package struct Containerd: Sendable {
         return text
     }
 
-    /// Ends a containerd that an earlier worker started with another configuration. Its containers continue.
+    /// Stops a containerd that an earlier worker started with a different configuration. Its containers keep running.
     private func endOutdated(_ configuration: String, _ logger: Logger) throws {
         guard answers(), Files.exists(configurationFile), try Files.text(configurationFile) != configuration else {
             return
@@ -74,8 +74,8 @@ package struct Containerd: Sendable {
         while answers(), monotonicMilliseconds() < deadline { usleep(10_000) }
     }
 
-    /// Starts containerd again when it has died, until the task is cancelled. Its containers continue meanwhile: each
-    /// has a shim. It never kills a containerd that is merely slow.
+    /// Restarts containerd whenever it has exited, until the task is cancelled. Containers keep running meanwhile,
+    /// because their shims are separate processes. A containerd that is only slow is never killed.
     package func keepRunning(_ started: pid_t?, logger: Logger) async {
         var child = started
         var retryAt = 0
@@ -93,7 +93,7 @@ package struct Containerd: Sendable {
         }
     }
 
-    /// Whether something answers at the socket.
+    /// Whether a process listens on the socket.
     package func answers() -> Bool {
         let descriptor = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
         guard descriptor >= 0 else { return false }

@@ -1,5 +1,6 @@
-// Parts of a worker that other programs take over: Flannel, Calico or Cilium connect the pods, enforce NetworkPolicies
-// or answer for Services. The worker removes its own earlier setup of these parts once, and never another program's.
+// Handles the functions that a worker can leave to another program, such as Flannel, Calico or Cilium: the pod network,
+// NetworkPolicies and the Service proxy. The worker removes what it set up for them in earlier runs, and never touches
+// the other program's setup.
 import API
 import Logging
 import Network
@@ -9,6 +10,7 @@ package struct ForeignParts: Sendable {
     private static let bridgeSettings = ["bridge-nf-call-iptables", "bridge-nf-call-ip6tables"]
 
     private let configuration: WorkerConfiguration
+    /// The directory of the CNI configuration files.
     private let directory: String
     private let logger: Logger
 
@@ -20,7 +22,8 @@ package struct ForeignParts: Sendable {
         self.logger = logger
     }
 
-    /// Removes this worker's own network setup for the parts that another program now provides.
+    /// Removes the worker's own devices, routes, CNI file and nftables tables for each function that is left to another
+    /// program.
     package func makeWay() throws {
         var tables: [String] = []
         if configuration.overlay == .foreign {
@@ -34,7 +37,7 @@ package struct ForeignParts: Sendable {
         if !tables.isEmpty { try NFTables().remove(tables, configuration.network.families) }
     }
 
-    /// The reason why the node cannot run pods yet; nil once another program has written a CNI configuration.
+    /// The reason why the node cannot run pods yet, or nil once the directory contains a CNI configuration file.
     package var problem: String? {
         let isTold = Files.names(in: directory).contains { name in
             [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
@@ -44,8 +47,8 @@ package struct ForeignParts: Sendable {
             : "this worker has --overlay none, and no other network has written its configuration to \(directory) yet"
     }
 
-    /// Makes bridged traffic pass through netfilter. Most other networks connect a node's pods by a bridge, and the
-    /// rules for Services and policies see that traffic only with these settings of the module `br_netfilter`.
+    /// Makes bridged traffic pass through netfilter (`br_netfilter`). Many network plugins connect a node's pods with a
+    /// bridge, and the rules for Services and NetworkPolicies would otherwise not see that traffic.
     private func filterBridges() {
         let settings = Self.bridgeSettings.map { KernelSetting("net/bridge/\($0)") }
         do {

@@ -24,13 +24,13 @@ final class HostPortAgent: Sendable {
         (wake, waker) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
-    /// Sets the host ports that lead to pods from now on.
+    /// Replaces the list of host ports. The table is updated asynchronously.
     func set(_ ports: [HostPort]) {
         wanted.withLock { $0 = ports }
         waker.yield()
     }
 
-    /// Has the table made again, since another program may have removed it.
+    /// Requests a rewrite of the table, because another program may have removed it.
     func repair() {
         mustRepair.withLock { $0 = true }
         waker.yield()
@@ -72,8 +72,8 @@ final class HostPortAgent: Sendable {
         }
     }
 
-    /// The kernel sends nothing from 127.0.0.1 over a real link unless the link allows it. `NodeTable` drops packets
-    /// that other machines send to 127.0.0.1.
+    /// Enables `route_localnet` on the pod's link, without which the kernel does not forward packets from 127.0.0.1.
+    /// This is safe because `NodeTable` drops loopback packets that arrive from outside.
     private func openLoopback(to pod: IPAddress) throws {
         guard let device = try LocalAddresses.device(towards: pod) else { return }
         try KernelSetting("net/ipv4/conf/\(device)/route_localnet").set(1)

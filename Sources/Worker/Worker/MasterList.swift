@@ -1,6 +1,6 @@
-// Keeps the worker's list of masters current, because masters can be added after it has joined. It fetches their
-// addresses from the API, uses them in addition to those in its flags, and saves them for its next start. It never
-// drops an address from the flags, because the masters may not know that address.
+// Keeps the worker's list of masters up to date, because masters can be added after the worker has joined. It fetches
+// their addresses from the API and saves them for the next start. Addresses from the flags are always kept, because the
+// masters may not know that they are reachable there.
 import API
 import APIClient
 import Logging

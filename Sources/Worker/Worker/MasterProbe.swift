@@ -1,14 +1,13 @@
-// The balancer's health check of a master: does `/livez` answer, and does the master hear a leader? It keeps one
-// connection open to each master. A frozen master still accepts connections, so that only a request shows its state.
-// The check must never exceed its time-out.
+// The balancer's health check of a master. It sends a real request over a persistent connection, because a frozen
+// master still accepts connections. The check must never exceed its timeout.
 import API
 import NIOCore
 import NetBalancer
 import NetHTTP
 import NetPKI
 
-/// A master is healthy when its `/livez` answers in time, and cut off when it says that it hears no leader. The
-/// prober's event loops decide from which network it asks.
+/// A master is healthy if `/livez` answers in time, and cut off if the response says that it has no Raft leader.
+/// Requests are sent from the network namespace of the client's event loops.
 package struct MasterProbe: Sendable {
     private let client: HTTPClient
 
@@ -27,11 +26,11 @@ package struct MasterProbe: Sendable {
 
     /// A master's health according to its response. `header` looks up a response header.
     package static func health(status: Int, header: (String) -> String?) -> BackendHealth {
-        // A master that refuses the request, because its RBAC roles do not exist yet, is healthy.
+        // Only 5xx counts as a failure. A healthy master answers with 4xx while its RBAC roles do not exist yet.
         if status >= 500 { return .failed }
-        // Masters of earlier versions say nothing about their leader.
+        // Masters of earlier versions do not send this header, and count as connected.
         if header(LeaderHeader.name) == LeaderHeader.none { return .cutOff }
-        // One that has not joined its cluster yet answers with Retry-After.
+        // A master that has not joined its cluster yet answers with Retry-After.
         return header("retry-after") == nil ? .healthy : .failed
     }
 }

@@ -8,7 +8,7 @@ package struct NameServerWatch: Sendable {
     private static let pause = Duration.seconds(2)
     private static let fileBytesMax = 1 << 20
     private let file: String
-    /// This worker's own addresses: it must not ask itself.
+    /// The worker's own DNS addresses. They are never used as upstream servers, which would cause a loop.
     private let own: [IPAddress]
     private let dns: DNSService
     private let logger: Logger
@@ -31,7 +31,7 @@ package struct NameServerWatch: Sendable {
     package func look(after last: String?) -> String? {
         let text: String
         do throws(FileError) { text = try Files.text(file, limit: Self.fileBytesMax) } catch {
-            // A file that is replaced may be away for a moment: the servers stay.
+            // Keep the current servers, because the file may be missing briefly while it is replaced.
             if !error.isMissing { logger.warning("dns: \(error)") }
             return last
         }
@@ -42,7 +42,7 @@ package struct NameServerWatch: Sendable {
         return text
     }
 
-    /// The addresses in a resolv.conf(5). No I/O.
+    /// Returns the name servers in the text of a resolv.conf. No I/O.
     package static func servers(_ text: String) -> [String] {
         text.split(whereSeparator: \.isNewline).compactMap { line in
             let words = line.split(whereSeparator: \.isWhitespace)

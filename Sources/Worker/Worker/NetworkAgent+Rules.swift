@@ -4,9 +4,9 @@ import API
 import Network
 
 extension NetworkAgent {
-    /// The table that lets only these machines send into the tunnel, because its packets count as sent by pods.
-    /// `family` is that of the tunnel's outer addresses. `number` identifies the tunnel, since others may share its
-    /// port.
+    /// Returns the script for a table that accepts VXLAN packets only from `peers` and `others`, because decapsulated
+    /// packets are trusted like pod traffic. `family` is that of the outer addresses. Only packets with the VNI
+    /// `number` are filtered, since other tunnels may share the port.
     package static func tunnelScript(
         _ peers: Set<IPAddress>, _ family: IPFamily, others: [CIDR] = [],
         number: UInt32 = OverlayPeer.usualTunnelNumber
@@ -34,7 +34,7 @@ extension NetworkAgent {
             """
     }
 
-    /// The table of the range's family.
+    /// Returns the script for a table that masquerades traffic from `pods` to destinations outside that CIDR.
     package static func masqueradeScript(_ pods: CIDR) -> String {
         let (ip, groups) = (pods.family.keyword, pods.family.multicast)
         return """

@@ -19,16 +19,16 @@ package final class NetworkAgent: Sendable {
     private let waker: AsyncStream<Void>.Continuation
     /// The node's pod ranges: at most one per family, the primary family first.
     private let podRanges = Mutex<[CIDR]>([])
-    /// The nodes whose packets the tunnel takes, and its number; nil until they are known.
+    /// The current filter for incoming VXLAN packets; nil until the peers are known.
     private let gate = Mutex<TunnelGate?>(nil)
     /// The devices through which pods of other nodes are reached.
     private let devices = Mutex<Set<UInt32>>([])
-    /// One of them has lost something.
+    /// Whether one of `devices` has lost a route or address, or has gone down.
     private let isDamaged = Mutex(false)
-    /// Why the overlay cannot be made.
+    /// The error from the last failed attempt to create the overlay.
     private let failure = Mutex<String?>(nil)
-    /// The grace period before a missing overlay is reported. A NotReady node is removed from Services, and a renewed
-    /// address is missing only briefly.
+    /// How long a problem must last before it makes the node NotReady, which removes its pods from Services. An address
+    /// that is being renewed is missing only briefly.
     private static let patienceNanoseconds: Int64 = 5_000_000_000
     private let troubleSince = Mutex<Int64?>(nil)
     private let logger: Logger
@@ -38,7 +38,7 @@ package final class NetworkAgent: Sendable {
         self.client = client
         self.logger = logger
         let network = configuration.network
-        // A range outside the cluster's own would draw other traffic into the overlay.
+        // Ignore nodes with a pod CIDR outside the cluster's, because their routes would capture unrelated traffic.
         nodes = Informer(client, InformerScope(.nodes)) { node in
             OverlayPeer(node).flatMap { peer in
                 let ranges = peer.podNetworks.filter { network.families.contains($0.family) }
@@ -52,7 +52,7 @@ package final class NetworkAgent: Sendable {
         }
     }
 
-    /// Takes the pod ranges that the API assigned to this node.
+    /// Sets the pod CIDRs that the API has assigned to this node.
     func setPodRanges(_ texts: [String]) {
         let families = configuration.network.families
         let ranges = texts.compactMap { CIDR($0) }.filter { families.contains($0.family) }.firstOfEachFamily
@@ -61,7 +61,7 @@ package final class NetworkAgent: Sendable {
         waker.yield()
     }
 
-    /// The reason why pods of other nodes cannot be reached from here; nil if they can, or soon will.
+    /// The reason why pods on other nodes are unreachable, once it has lasted for `patienceNanoseconds`; otherwise nil.
     package var problem: String? {
         let (found, now) = (trouble, Clock.steady())
         let since = troubleSince.withLock { since in
@@ -79,9 +79,9 @@ package final class NetworkAgent: Sendable {
         } catch { return "\(error)" }
     }
 
-    /// The pod ranges that the kubelet reported, plus that of a second family as soon as the node list shows it. The
-    /// kubelet rereads its Node only with its next status report, and pods that start before then would lack an
-    /// address.
+    /// This node's pod CIDRs. They come from the kubelet, but a second family's CIDR is added as soon as the node
+    /// informer sees it. The kubelet rereads its Node only with the next status report, and pods that start before then
+    /// would lack an address.
     private var ranges: [CIDR] {
         let told = podRanges.withLock { $0 }
         let families = configuration.network.families
@@ -89,7 +89,7 @@ package final class NetworkAgent: Sendable {
         return !told.isEmpty && listed.starts(with: told) ? listed : told
     }
 
-    /// Makes the tables again, since another program may have removed them.
+    /// Rewrites the nftables tables, because another program may have removed them.
     package func repair() throws {
         try NFTables().run(
             configuration.network.podNetworks.map(Self.masqueradeScript).joined()
@@ -122,11 +122,11 @@ package final class NetworkAgent: Sendable {
     /// created.
     private func update(_ overlay: inout Overlay?, _ ranges: inout [CIDR]) throws {
         if isGone(overlay) { (overlay, ranges) = (nil, []) }
-        // A node that was deleted and registered again has another range.
+        // Recreate the overlay if the pod CIDRs have changed, as they do when the Node is deleted and registered again.
         let present = self.ranges
         if !present.isEmpty, present != ranges {
             do { overlay = try begin(present) } catch {
-                // The set-up is uncertain now: it is done again, also for the former ranges.
+                // The setup may be half done, so redo it next time even if the CIDRs change back.
                 ranges = []
                 failure.withLock { $0 = "\(error)" }
                 throw error
@@ -152,7 +152,8 @@ package final class NetworkAgent: Sendable {
             if state != .whole { logger.notice("another program removed the way to other nodes' pods; it is restored") }
             return state == .gone
         } catch {
-            // A failure for one node must not block the changes for all others; that node may have left by now.
+            // Recreate the overlay instead of retrying. The failing entry may be for a node that has left, and must not
+            // block updates for the others.
             logger.warning("the way to other nodes' pods is made anew: \(error)")
             return true
         }
@@ -174,7 +175,7 @@ package final class NetworkAgent: Sendable {
         }
     }
 
-    /// Tells the other workers the number of this node's tunnel, where it is not the usual one.
+    /// Publishes this node's VNI in an annotation on its Node, or removes the annotation if the VNI is the default.
     private func tell(_ number: UInt32) async throws(StatusError) {
         guard let listed = nodes.get(configuration.name), listed.tunnelNumber != number else { return }
         let value: JSON = number == OverlayPeer.usualTunnelNumber ? .null : .string("\(number)")
@@ -183,12 +184,13 @@ package final class NetworkAgent: Sendable {
             ["metadata": ["annotations": .object([OverlayPeer.tunnelAnnotation: value])]])
     }
 
-    /// The addresses that may send into the tunnel, and its number.
+    /// The addresses that may send VXLAN packets to this node, and the VNI to which that applies.
     private struct TunnelGate: Equatable {
         var peers: Set<IPAddress>
         var number: UInt32
     }
 
+    /// Updates the nftables table that restricts which addresses may send VXLAN packets to this node.
     private func guardTunnel(_ overlay: Overlay) throws {
         guard let peers = overlay.tunnelPeers, let number = overlay.tunnelNumber else { return }
         let wanted = TunnelGate(peers: peers, number: number)
@@ -202,6 +204,7 @@ package final class NetworkAgent: Sendable {
         return Self.tunnelScript(gate.peers, outer, others: configuration.tunnelSources, number: gate.number)
     }
 
+    /// Creates the overlay for these pod CIDRs, and writes the nftables tables and the CNI configuration.
     private func begin(_ ranges: [CIDR]) throws -> Overlay {
         let addresses = configuration.network.tunnelAddresses
         guard let me = OverlayPeer(node: configuration.name, podNetworks: ranges, addresses: addresses) else {

@@ -12,7 +12,7 @@ package struct NodeNetwork: Hashable, Sendable {
     /// The addresses at which the node serves the Service `kube-dns`.
     package let dnsAddresses: [IPAddress]
 
-    /// Each text is one address or range, or two of different families with a comma between them.
+    /// Parses the worker's flags. Each is one address or CIDR, or a comma-separated pair of different IP families.
     package init(
         nodeIP: String, clusterCIDR: String, serviceAddress: String, clusterDNS: String
     ) throws(WorkerError) {
@@ -49,7 +49,7 @@ package struct NodeNetwork: Hashable, Sendable {
 
     package var families: [IPFamily] { podNetworks.map(\.family) }
 
-    /// Adds the node's address of a family that the cluster has and the flags do not name, when the machine has one.
+    /// Adds an address of the machine for each of the cluster's IP families for which the flags gave none.
     package mutating func findAddresses() throws(NetlinkError) {
         nodeAddresses = try LocalAddresses.complete(nodeAddresses, families: families)
     }
@@ -59,13 +59,13 @@ package struct NodeNetwork: Hashable, Sendable {
         families.filter { family in !nodeAddresses.contains { $0.family == family } }
     }
 
-    /// The node's addresses, first that between which the overlay's tunnels run: of the cluster's main family.
+    /// The node's addresses, with that of the cluster's primary family first. The overlay's tunnel uses the first.
     var tunnelAddresses: [IPAddress] {
         let main = nodeAddresses.filter { $0.family == podNetworks[0].family }
         return main + nodeAddresses.filter { !main.contains($0) }
     }
 
-    /// The address of a socket that takes connections at every address of the node.
+    /// The wildcard address on which to listen in order to accept connections at all of the node's addresses.
     package var everyAddress: String {
         (families + nodeAddresses.map(\.family)).contains(.v6) ? "::" : "0.0.0.0"
     }

@@ -1,6 +1,6 @@
-// Enforces NetworkPolicies on this node. It keeps the kernel's table in sync with the rules that the masters compiled,
-// using the pods' current addresses, so even a pod that starts while no master responds is restricted from the start.
-// The table stays when the worker stops, so no pod is exposed during a restart.
+// Enforces NetworkPolicies on this node. It combines the rules that the masters compiled with the pods' current
+// addresses, so a pod is restricted from its start even while no master responds. The nftables table stays in place
+// when the worker stops, so no pod is exposed during a restart.
 import API
 import Logging
 import Network
@@ -11,8 +11,8 @@ package final class PolicyAgent: Sendable {
     static let retryAfter: Duration = .seconds(1)
 
     private let firewall: Informer<PodFirewall>
-    /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; then only the pods that the
-    /// firewall names are restricted.
+    /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; in that case only the pods
+    /// that are listed in the compiled rules (`firewall`) are restricted.
     private let isolations: Informer<PodIsolation>
     private let pods = Mutex(NodeFirewall())
     private let mustRepair = Mutex(false)
@@ -21,7 +21,7 @@ package final class PolicyAgent: Sendable {
     private let waker: AsyncStream<Void>.Continuation
     private let logger: Logger
 
-    /// `load` hands a script to the kernel.
+    /// `load` runs an nftables script.
     package init(
         node: String, families: [IPFamily], services: [LocalService], client: any ObjectClient, logger: Logger,
         load: @escaping @Sendable (String) throws -> Void = { try NFTables().run($0) }
@@ -39,20 +39,20 @@ package final class PolicyAgent: Sendable {
         isolations.onChange { [waker] _ in waker.yield() }
     }
 
-    /// Has the table made again, since another program may have removed it.
+    /// Requests a rewrite of the table, because another program may have removed it.
     package func repair() {
         mustRepair.withLock { $0 = true }
         waker.yield()
     }
 
-    /// Takes all pods of this node that have a network.
+    /// Replaces the list of this node's pods that have their own network namespace.
     package func set(_ all: [NetworkedPod]) {
         pods.withLock { $0.set(all) }
         waker.yield()
     }
 
-    /// Returns once the pod's policies are enforced at its addresses, so that its containers may start. A pod from the
-    /// API waits until a master has sent the policies; a static pod does not.
+    /// Waits until the pod's policies are enforced, so that its containers may start. If no master has sent the
+    /// policies yet, a static pod starts anyway, whereas any other pod waits for them.
     package func admit(_ pod: NetworkedPod) async throws {
         pods.withLock { $0.add(pod) }
         if !firewall.hasSynced && pod.isStatic { return }
@@ -94,7 +94,7 @@ package final class PolicyAgent: Sendable {
     }
 }
 
-/// The kernel's table. Its callers wait for each other, so that the newest rules are the last ones.
+/// Serializes updates of the kernel's table, so that older rules never overwrite newer ones.
 private actor PolicyTable {
     private let load: @Sendable (PodFirewall) throws -> Void
     private var applied: PodFirewall?

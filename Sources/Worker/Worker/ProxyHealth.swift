@@ -12,15 +12,15 @@ import System
 
 /// The state behind `/healthz`. Times are milliseconds since 1970.
 struct ProxyHealth: Sendable {
-    /// A change that did not reach the kernel for so long makes the proxy unhealthy.
+    /// The proxy is unhealthy if a change has been waiting for this long without being applied.
     static let lateMilliseconds: Int64 = 60_000
 
     /// The time of the last update of the rules; nil before the first.
     var lastUpdated: Int64?
     var oldestPending: Int64?
-    /// The node is neither being deleted nor marked for it by the cluster autoscaler.
+    /// False if the node is being deleted, or the cluster autoscaler has marked it for deletion.
     var isNodeEligible = true
-    /// The cluster's families: their rules are written one after the other.
+    /// The cluster's IP families. The response has an entry for each, all with the same status.
     var families: [IPFamily] = [.v4]
 
     init() {}
@@ -36,12 +36,12 @@ struct ProxyHealth: Sendable {
         lastUpdated != nil && oldestPending.map { now - $0 < Self.lateMilliseconds } ?? true
     }
 
-    /// The answer for a path; nil for an unknown one. `started`: when the process was started.
+    /// Returns the response for a path, or nil for an unknown path. `started` is the process's start time.
     func answer(_ path: String, at now: Int64, started: Int64? = nil) -> (status: Int, body: String)? {
         guard ["/healthz", "/livez", "/readyz"].contains(path) else { return nil }
         let isHealthy = isHealthy(at: now)
         let isGood = isHealthy && (path == "/livez" || isNodeEligible)
-        // A healthy proxy was up to date just now, whether or not there was anything to do.
+        // A healthy proxy reports the current time, because it is up to date even if nothing has changed.
         let updated = Timestamp.microseconds(isGood ? now : lastUpdated ?? 0)
         var status: JSON = [:]
         for family in families {
@@ -57,7 +57,7 @@ struct ProxyHealth: Sendable {
     }
 }
 
-/// The servers behind `healthCheckNodePort`: one for each Service that has it. Changed by one task at a time.
+/// The HTTP servers for `healthCheckNodePort`, one per Service. Only one task at a time may call `sync`.
 final class HealthCheckPorts: Sendable {
     private struct Port {
         var health: ServiceHealth
@@ -75,7 +75,7 @@ final class HealthCheckPorts: Sendable {
         (self.host, self.group, self.logger, self.isHealthy) = (host, group, logger, isHealthy)
     }
 
-    /// Opens, keeps and closes ports so that exactly these answer.
+    /// Opens and closes servers so that exactly the ports in `wanted` are served.
     func sync(_ wanted: [ServiceHealth]) async {
         let byKey = Dictionary(wanted.map { ("\($0.namespace)/\($0.name)", $0) }) { first, _ in first }
         let closed = ports.withLock { ports in

@@ -6,7 +6,7 @@ final class ProxyMetrics: Sendable {
     let registry = MetricsRegistry()
     private let syncs: MetricFamily
     private let changes: MetricFamily
-    /// The first sight of a change that has no rules yet.
+    /// When the oldest change that has not been applied yet was seen.
     private let waitingSince = Mutex<ContinuousClock.Instant?>(nil)
 
     init() {

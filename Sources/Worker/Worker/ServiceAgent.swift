@@ -1,6 +1,6 @@
-// Feeds the proxy's rules and the DNS zone from one pair of watches (services, endpoint slices). A single change is
-// applied at once, those that follow it soon are collected and applied together; what the kernel refuses is reported
-// and tried again.
+// Updates the proxy's rules and the DNS zone from shared watches on Services and EndpointSlices. The first change is
+// applied immediately, and changes that follow within 20 ms are batched. If the kernel rejects an update, the error is
+// logged and the update is retried.
 import API
 import DNSServer
 import Logging
@@ -22,7 +22,7 @@ struct WatchedService: Equatable {
     }
 }
 
-/// One EndpointSlice as both keep it; nil for the one that does not use it.
+/// One EndpointSlice as the proxy and the DNS zone keep it. A field is nil if that consumer ignores the slice.
 struct WatchedSlice: Equatable {
     var key: String
     var proxy: ProxySlice?
@@ -35,7 +35,7 @@ struct WatchedSlice: Equatable {
     }
 }
 
-/// The fields of the proxy's own node that it uses.
+/// The fields of this worker's Node that the proxy uses.
 struct WatchedNode: Equatable {
     static let deletionTaint = "ToBeDeletedByClusterAutoscaler"
     static let exclusion = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -43,7 +43,7 @@ struct WatchedNode: Equatable {
     var isEligible: Bool
     /// Whether the node is excluded from announcing load balancer addresses.
     var isExcluded: Bool
-    /// A drained or cordoned node leaves these addresses to others.
+    /// Whether the node is cordoned. It then announces a load balancer address only if no other node can.
     var isUnschedulable: Bool
 
     init(_ node: JSON) {
@@ -71,7 +71,7 @@ final class ServiceAgent: Sendable {
     private let healthState: Mutex<ProxyHealth>
     private let wantsRepair = Mutex(false)
     let metrics = ProxyMetrics()
-    /// This node's part in answering for the addresses of load balancers.
+    /// Whether this node is excluded from, or preferred for, announcing load balancer addresses.
     private let role = Mutex((isExcluded: true, isPreferred: true))
     private let announcer: AddressAnnouncer?
 
@@ -101,7 +101,7 @@ final class ServiceAgent: Sendable {
 
     var health: ProxyHealth { healthState.withLock { $0 } }
 
-    /// Has the rules checked, since another program may have removed the table.
+    /// Requests a check that the table still exists, because another program may have removed it.
     func repair() {
         wantsRepair.withLock { $0 = true }
         waker.yield()
@@ -133,7 +133,8 @@ final class ServiceAgent: Sendable {
         node.stop()
     }
 
-    /// An endpoint with addresses of both families counts once.
+    /// The health checks of all Services. For a dual-stack Service it uses the family with more local endpoints, so
+    /// that no pod is counted twice.
     private var healthChecks: [ServiceHealth] {
         let all = states.withLock { states in places.flatMap { states[$0.family]?.healthChecks ?? [] } }
         let byKey = Dictionary(all.map { ("\($0.namespace)/\($0.name)", $0) }) {
@@ -142,7 +143,7 @@ final class ServiceAgent: Sendable {
         return byKey.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// Names the addresses whose rules are in place.
+    /// Passes the load balancer addresses to the announcer. Call it only after their rules have been applied.
     private func announce() {
         guard let announcer else { return }
         let addresses = states.withLock { states in
@@ -154,7 +155,7 @@ final class ServiceAgent: Sendable {
             AnnouncedAddresses(known: Set(addresses.map(\.0)), served: Set(served), isPreferred: role.isPreferred))
     }
 
-    /// Applies the rules and returns whether the kernel has them all. One family's rules do not wait for the other's.
+    /// Applies the pending changes of each IP family, even if another family fails. Returns whether all succeeded.
     private func apply(_ keepers: [RuleKeeper], isFirst: Bool) -> Bool {
         let needsRepair = wantsRepair.withLock { wants in
             defer { wants = false }
@@ -260,7 +261,7 @@ final class ServiceAgent: Sendable {
     }
 }
 
-/// Removes one family's UDP connections to endpoints that do not serve any more.
+/// Deletes the conntrack entries of UDP flows whose endpoints no longer serve.
 enum ConnectionCleaner {
     static func run(_ stale: StaleFlows, _ family: IPFamily, _ logger: Logger) {
         guard !stale.isEmpty else { return }

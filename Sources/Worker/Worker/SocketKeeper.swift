@@ -19,7 +19,7 @@ package struct ListeningPlace: Hashable, Sendable {
 }
 
 package struct SocketKeeper: Sendable {
-    /// The maximum number of descriptors that are taken from a holder.
+    /// The maximum number of descriptors that are copied from the holder, the `sleep` process.
     private static let socketsMax = 64
     private static let backlog: Int32 = 1024
     /// The size of the receive buffer, enough for a few thousand queries.
@@ -30,7 +30,7 @@ package struct SocketKeeper: Sendable {
     private let holder: OwnedProcess
     private let logger: Logger
 
-    /// `file` names the process that holds the sockets.
+    /// `file` is the pid file of the process that holds the sockets.
     package init(file: String, logger: Logger) {
         holder = OwnedProcess(pidFile: file)
         self.logger = logger
@@ -41,7 +41,7 @@ package struct SocketKeeper: Sendable {
         self.init(file: "\(dataDirectory)/sockets.pid", logger: logger)
     }
 
-    /// A socket for each place: the one that an earlier worker used, or a new one. They belong to the caller.
+    /// Returns a listening socket for each address, reusing the previous worker's where possible. The caller owns them.
     package func open(_ places: [ListeningPlace]) throws -> [ListeningPlace: Int32] {
         let earlier = holder.pid
         let found = earlier.map(take) ?? []
@@ -50,7 +50,8 @@ package struct SocketKeeper: Sendable {
             if places.contains(place), sockets[place] == nil { sockets[place] = socket } else { close(socket) }
         }
         if sockets.count == places.count, found.count == places.count { return sockets }
-        // Sockets that are not wanted, or that this process may not take, would keep their addresses.
+        // Stop the old holder, because sockets that are no longer wanted or could not be copied would block their
+        // ports.
         if let earlier { end(earlier) }
         do {
             for place in places where sockets[place] == nil { sockets[place] = try Self.bind(place) }
@@ -62,14 +63,14 @@ package struct SocketKeeper: Sendable {
         return sockets
     }
 
-    /// Ends the process that holds the sockets: their addresses are free once the caller has closed its own.
+    /// Kills the process that holds the sockets. Their ports become free once the caller has closed its own copies.
     package func release() { if let pid = holder.pid { end(pid) } }
 
     /// Starts a process that keeps the sockets open while the worker restarts. If that fails, only the restart is
     /// affected.
     private func hold(_ sockets: [Int32]) {
         do {
-            // A number, since not every `sleep` knows "infinity".
+            // Pass a large number, because not every `sleep` supports "infinity".
             let pid = try Subprocess.launch(["sleep", "2147483647"], log: "/dev/null", keeping: sockets)
             try holder.record(pid)
         } catch {
@@ -81,11 +82,11 @@ package struct SocketKeeper: Sendable {
         kill(pid, SIGKILL)
         let deadline = monotonicMilliseconds() + Self.endMilliseconds
         while holder.pid != nil, monotonicMilliseconds() < deadline { usleep(1000) }
-        // Reaps it when it is a child of this process.
+        // Reap the holder in case it is a child of this process.
         _ = Subprocess.hasEnded(pid)
     }
 
-    /// Copies of the sockets that a process holds.
+    /// Duplicates the listening sockets of the process `pid` into this process.
     private func take(from pid: pid_t) -> [(ListeningPlace, Int32)] {
         var found: [(ListeningPlace, Int32)] = []
         for number in 0..<Int32(Self.socketsMax) {
@@ -117,7 +118,7 @@ package struct SocketKeeper: Sendable {
         setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, length)
         if family == AF_INET6 { setsockopt(socket, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &yes, length) }
         var size = bufferBytes
-        // Beyond the machine's limit, where that is allowed.
+        // SO_RCVBUFFORCE may exceed `net.core.rmem_max`, but needs privileges. Fall back to SO_RCVBUF without them.
         if !isStream, setsockopt(socket, SOL_SOCKET, SO_RCVBUFFORCE, &size, length) != 0 {
             setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &size, length)
         }
@@ -145,7 +146,7 @@ package struct SocketKeeper: Sendable {
                 return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
             }
         }
-        // The port is at the same place in both kinds of addresses.
+        // The port is at offset 2 in both `sockaddr_in` and `sockaddr_in6`.
         let port = withUnsafeBytes(of: &storage) {
             UInt16(bigEndian: $0.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
         }

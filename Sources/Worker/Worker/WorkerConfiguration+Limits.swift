@@ -5,7 +5,7 @@ import NodeHost
 import Pods
 
 extension WorkerConfiguration {
-    /// Takes `key=value,...`, without the labels that a node may not give itself.
+    /// Sets the node's labels from `key=value,...`. Throws for labels that a node may not set on itself.
     package mutating func setLabels(_ texts: [String]) throws(WorkerError) {
         var labels: [String: String] = [:]
         for word in texts.flatMap({ $0.split(separator: ",") }) {
@@ -40,7 +40,7 @@ extension WorkerConfiguration {
         return (0...Self.podsMax).contains(count)
     }
 
-    /// Takes `cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000`, for the machine's programs and for the worker's.
+    /// Sets `--system-reserved` and `--kube-reserved` (`worker`), such as `cpu=500m,memory=1Gi,pid=1000`.
     package mutating func setReserved(system: String, worker: String) throws(WorkerError) {
         guard let system = ReservedAmounts(system), let worker = ReservedAmounts(worker) else {
             throw WorkerError("amounts are like cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000")
@@ -58,7 +58,7 @@ extension WorkerConfiguration {
         (limits.systemReserved, limits.kubeReserved) = (system, worker)
     }
 
-    /// Takes an amount of bytes as `10Mi`.
+    /// Sets the limits for container log rotation. `bytesMax` is a quantity such as `10Mi`.
     package mutating func setLogs(bytesMax: String, filesMax: Int) throws(WorkerError) {
         guard let size = Quantity(bytesMax), size.value > 0 else {
             throw WorkerError("--container-log-max-size is a size such as 10Mi, not \(bytesMax)")

@@ -1,4 +1,4 @@
-// The configuration of one worker. One validated value, read from flags by the executable.
+// The validated configuration of a worker, which the executable builds from its flags.
 import API
 import CRI
 import Glibc
@@ -24,26 +24,28 @@ package struct WorkerConfiguration: Sendable {
     /// Whether certificates are renewed before they expire.
     package var rotatesCertificates = true
     package var clusterDomain = "cluster.local"
-    /// Kernel parameters beside the safe ones that pods may set.
+    /// The unsafe sysctls that pods may set in addition to the safe ones.
     package private(set) var allowedSysctls = AllowedSysctls()
     package var overlay = OverlayBackend.vxlan
-    /// The number of this node's tunnel (VNI), if its operator chose one.
+    /// The VXLAN network identifier (VNI) of this node, if the operator has chosen one.
     package var tunnelNumber: UInt32?
     /// Whether this worker enforces NetworkPolicies. Otherwise another program does.
     package var hasPolicies = true
-    /// Whether this worker proxies Services. Otherwise another program does, and the worker serves only those of the
-    /// masters and of DNS.
+    /// Whether this worker proxies Services. If not, another program does, and the worker handles only the Services
+    /// `kubernetes` and `kube-dns`.
     package var hasProxy = true
-    /// Machines beside the nodes that may send into the tunnel: routers that translate nodes' addresses.
+    /// The sources other than nodes from which VXLAN packets are accepted, such as NAT routers between nodes.
     package var tunnelSources: [CIDR] = []
     /// Whether this worker answers ARP and neighbour discovery for the addresses that the masters gave to load
     /// balancers.
     package var announcesAddresses = true
     /// The endpoint of an external runtime; nil if the worker runs its own containerd.
     package var runtimeEndpoint: String?
-    /// The balancer's port, on 127.0.0.1 and on the service address; pods reach it through port 443 there.
+    /// The port of the local load balancer for the API, on 127.0.0.1 and on the address of the Service `kubernetes`.
+    /// Port 443 of that Service is redirected to it.
     var balancerPort = 6444
-    /// The DNS server's port on its service address; pods reach it through port 53 there.
+    /// The port of the DNS server, on the address of the Service `kube-dns`. Port 53 of that Service is redirected to
+    /// it.
     var dnsPort = 6453
     var kubeletPort = 10250
     /// The kubelet's health port on 127.0.0.1.
@@ -52,7 +54,7 @@ package struct WorkerConfiguration: Sendable {
     var proxyHealthPort = 10256
     /// Port on 127.0.0.1 that answers `/proxyMode`.
     var proxyStatusPort = 10249
-    /// An HTTP proxy for image pulls. The next field lists the hosts that bypass it.
+    /// An HTTP proxy for image pulls. `egressDirect` lists the hosts that bypass it.
     package var egressProxy: String?
     package var egressDirect: String?
     package var leaseSeconds: Int64 = 8
@@ -63,30 +65,30 @@ package struct WorkerConfiguration: Sendable {
     package var limits = NodeLimits()
     package static let podsMax = NodePods.podsMax
     package var cloud = CloudPlace()
-    /// Labels that the node gets where it lacks them.
+    /// Labels to add to the Node, unless it already has them.
     package var labels: [String: String] = [:]
     /// The file with the machine's DNS servers, for pods that use them.
     package var resolvConf = "/etc/resolv.conf"
-    /// The kernel's settings for the whole machine.
+    /// Whether the worker changes machine-wide sysctls or only checks them.
     package var machineSettings = MachineSettings.Rule.set
     /// A folder with manifests of static pods, or one manifest.
     package var manifestPath: String?
     /// A URL that serves manifests of static pods.
     package private(set) var manifestURL: String?
-    /// Taints with which a new node begins.
+    /// The taints with which the Node is registered.
     package private(set) var taints: [(key: String, value: String, effect: String)] = []
     /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
     /// The CPUs that are never assigned exclusively; nil if no container gets exclusive CPUs.
     package private(set) var reservedProcessors: CPUSet?
-    /// NUMA nodes: how the resources of a pod are aligned, and the memory manager.
+    /// The settings of the topology manager and the memory manager.
     package private(set) var topology = TopologySettings()
     package private(set) var swapBehavior = SwapBehavior.noSwap
     /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
     package private(set) var groupDriver: GroupDriver?
     /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
-    /// Containers that name no seccomp profile get the runtime's.
+    /// Whether containers without a seccomp profile get `RuntimeDefault`.
     package var hasSeccompDefault = false
     /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
@@ -107,21 +109,23 @@ package struct WorkerConfiguration: Sendable {
         files = NodeFiles(dataDirectory: dataDirectory)
     }
 
-    /// Takes names and patterns with commas between them; false when one may belong to the node as a whole.
+    /// Sets the allowed unsafe sysctls from a comma-separated list. Returns false if one is malformed or not
+    /// namespaced.
     package mutating func setAllowedSysctls(_ text: String) -> Bool {
         guard let allowed = AllowedSysctls(text) else { return false }
         allowedSysctls = allowed
         return true
     }
 
-    /// Takes `memory.available<100Mi,nodefs.available<10%`; false for anything else.
+    /// Sets the thresholds from text such as `memory.available<100Mi,nodefs.available<10%`. Returns false if it is
+    /// invalid.
     package mutating func setEvictionThresholds(_ text: String) -> Bool {
         guard let thresholds = EvictionThresholds(text) else { return false }
         evictionThresholds = thresholds
         return true
     }
 
-    /// Takes `key=value:effect,...`, as a kubelet does; false for anything else.
+    /// Sets the taints from `key=value:effect,...`. Returns false if the text is invalid.
     package mutating func setTaints(_ text: String) -> Bool {
         var taints: [(key: String, value: String, effect: String)] = []
         for word in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -136,7 +140,8 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// Takes periods as Go writes them (`1m30s`), the second one a part of the first; false for anything else.
+    /// Enables graceful node shutdown. Both arguments are Go durations such as `1m30s`, and `critical` is the final
+    /// part of `period`. Returns false if they are invalid.
     package mutating func setShutdown(period: String, forCriticalPods critical: String) -> Bool {
         guard let all = CredentialPluginSettings.duration(period), all > 0,
             let last = CredentialPluginSettings.duration(critical),
@@ -146,9 +151,9 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// Sets the CPU manager's policy and the reserved CPUs (`0,2-3`). With `static`, containers get exclusive CPUs, but
-    /// never reserved ones; without a list, as many are reserved as `limits` says. With `none`, only the number of
-    /// reserved CPUs counts. Returns false for another policy, or if no CPU or all of them would be reserved.
+    /// Sets the CPU manager's policy and the reserved CPUs, a list such as `0,2-3`. With `static`, reserved CPUs are
+    /// never assigned exclusively; if there is no list, their number follows from `limits`. With `none`, the list only
+    /// reduces the allocatable CPU. Returns false for an unknown policy, or if no CPU or all CPUs would be reserved.
     package mutating func setProcessors(policy: String, reserved text: String?) -> Bool {
         let machine = CPUTopology.read(topology.systemDirectory)
         let amount = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
@@ -163,10 +168,11 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// Takes the folder in which the kernel shows CPUs and NUMA nodes; it comes before all that names them.
+    /// Sets the sysfs directory that describes CPUs and NUMA nodes. Call this before the setters that read it.
     package mutating func setSystemDirectory(_ path: String) { topology.systemDirectory = path }
 
-    /// Takes Kubernetes' names; false for anything else, and for a machine with too many NUMA nodes.
+    /// Sets the topology manager's policy and scope. Returns false for an unknown name, or if the machine has too many
+    /// NUMA nodes.
     package mutating func setTopology(policy: String, scope: String) -> Bool {
         guard let scope = TopologyScope(rawValue: scope) else { return false }
         topology.scope = scope
@@ -184,13 +190,13 @@ package struct WorkerConfiguration: Sendable {
         return topology.reservedMemory != nil && machine.mask.count <= TopologyPolicy.nodesMax
     }
 
-    /// Takes `systemd` or `cgroupfs`; false for anything else.
+    /// Sets the cgroup driver. Returns false unless it is `systemd` or `cgroupfs`.
     package mutating func setGroupDriver(_ text: String) -> Bool {
         groupDriver = GroupDriver(rawValue: text)
         return groupDriver != nil
     }
 
-    /// Takes `NoSwap` or `LimitedSwap`. Throws when the machine cannot do it.
+    /// Sets `NoSwap` or `LimitedSwap`. Throws for any other value, and for `LimitedSwap` without cgroup v2.
     package mutating func setSwapBehavior(_ text: String) throws(WorkerError) {
         guard let behavior = SwapBehavior(rawValue: text) else {
             throw WorkerError("the behavior is NoSwap or LimitedSwap, not \(text)")
@@ -201,7 +207,7 @@ package struct WorkerConfiguration: Sendable {
         swapBehavior = behavior
     }
 
-    /// Takes an absolute URL of HTTP or HTTPS; false for anything else.
+    /// Sets the URL for static pod manifests. Returns false unless it is an absolute HTTP or HTTPS URL.
     package mutating func setManifestURL(_ text: String) -> Bool {
         guard let scheme = text.split(separator: ":").first?.lowercased(), ["http", "https"].contains(scheme),
             HTTPEndpoint.parse(url: text) != nil
@@ -210,7 +216,7 @@ package struct WorkerConfiguration: Sendable {
         return true
     }
 
-    /// Reads which programs in `directory` know the credentials of registries. All of them must be there.
+    /// Loads the image credential provider configuration. Throws if a plugin is not an executable in `directory`.
     package mutating func setCredentialPlugins(file: String, directory: String) throws {
         let plugins = try CredentialPluginSettings.read(try Files.text(file))
         for plugin in plugins where access("\(directory)/\(plugin.name)", X_OK) != 0 {
@@ -232,7 +238,7 @@ extension WorkerConfiguration {
             }
     }
 
-    /// The masters as the cluster named them last.
+    /// The file that caches the masters' addresses, as last reported by the cluster.
     var mastersFile: String { "\(dataDirectory)/masters" }
 
     /// Addresses and ports that no Service and no host port may take over: the masters' and this worker's own.
@@ -254,7 +260,7 @@ extension WorkerConfiguration {
             addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(own + [Overlay.vxlanPort]))
     }
 
-    /// One for each family of the cluster in which the node answers for Services.
+    /// The proxy's settings for each of the cluster's IP families; empty if the proxy is disabled.
     var proxyPlaces: [ProxyPlace] {
         guard hasProxy else { return [] }
         let reserved = reservedPlaces
@@ -266,7 +272,7 @@ extension WorkerConfiguration {
     }
 }
 
-/// Whether the machine swaps.
+/// Detects whether the machine has swap enabled.
 package enum MachineSwap {
     package static var isOn: Bool { MachineFacts.memory("SwapTotal:") ?? 0 > 0 }
 }

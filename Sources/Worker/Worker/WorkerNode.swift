@@ -1,6 +1,6 @@
 // Assembles one worker: API load balancer, container runtime, kubelet, proxy, network and DNS in one process. Stopping
-// it stops no container, and the next start adopts those that are running. Importers of this module also need `Files`,
-// because many functions here throw its errors.
+// the worker leaves containers running, and the next start adopts them. `System` is re-exported because many functions
+// of this module throw its `FileError`.
 @_exported import System
 import API
 import APIClient
@@ -57,7 +57,7 @@ package final class WorkerNode: Sendable {
         var masters = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
         client = try RESTClient(masters, group: group, logger: logger)
-        // A lease request without an answer is repeated after a quarter of the lease's duration.
+        // Time out Lease requests after a quarter of the Lease's duration, which leaves time for retries.
         masters.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
         leaseClient = try RESTClient(masters, group: urgent.group, logger: logger)
         let network = configuration.network
@@ -86,8 +86,8 @@ package final class WorkerNode: Sendable {
             zone: shared, group: group, logger: logger)
     }
 
-    /// Runs until the task is cancelled or a part cannot continue. `started`: the node's addresses and its runtime
-    /// answer.
+    /// Runs until the task is cancelled or a component fails. `started` is called once the worker listens on its
+    /// addresses and its own runtime is up.
     package func run(started: () -> Void = {}) async throws {
         let addresses = configuration.network
         for family in addresses.lackingFamilies {
@@ -143,7 +143,8 @@ package final class WorkerNode: Sendable {
         await balancer.stop()
     }
 
-    /// The API's and the DNS server's addresses on this node, whose sockets the next worker takes over.
+    /// Starts the API load balancer and the DNS server, on sockets that are handed over from one worker process to the
+    /// next.
     private func listen() async throws {
         let keeper = SocketKeeper(dataDirectory: configuration.dataDirectory, logger: logger)
         let hosts = ["127.0.0.1"] + configuration.network.serviceAddresses.map(\.description)
@@ -196,10 +197,10 @@ package final class WorkerNode: Sendable {
             clientTLS: clientTLS, servingTLS: servingTLS, metrics: metrics, logger: logger)
     }
 
-    /// Our containerd, unless the operator named another runtime.
+    /// Returns the worker's own containerd, or nil if the operator has configured an external runtime.
     private func ownRuntime() -> Containerd? {
         guard configuration.runtimeEndpoint == nil else {
-            // Most runtimes look into this folder alone, whatever the distribution does.
+            // Link the CNI plugins into /opt/cni/bin anyway, because most runtimes search only there.
             _ = NetworkPlugins().gather(logger)
             return nil
         }
@@ -272,7 +273,8 @@ package final class WorkerNode: Sendable {
             admitPod: { try await policies?.admit($0) })
     }
 
-    /// The ids for user namespaces of pods: those that the machine's administrator named, else all that are free.
+    /// Returns the ID pool for pods' user namespaces: the range in /etc/subuid and /etc/subgid, or else all IDs above
+    /// the machine's own. If those files are invalid, the pool holds no range.
     private func userIDs() -> ClosedRange<UInt32> {
         func text(_ path: String) throws(FileError) -> String { Files.exists(path) ? try Files.text(path) : "" }
         do {
@@ -286,15 +288,15 @@ package final class WorkerNode: Sendable {
 
     private func loadNodeTables() throws {
         try NFTables().run(NodeTable.text(configuration.localServices))
-        // Links that other programs make have rules of their own.
+        // Skip the anti-spoofing rules if another network plugin creates the pods' links.
         guard configuration.overlay != .foreign else { return }
         do { try NFTables().run(NodeTable.origins(configuration.localServices)) } catch {
             logger.warning("pods can send with any address: \(error)")
         }
     }
 
-    /// Makes the node's tables again after another program removed them; `services` first checks whether its own is
-    /// missing.
+    /// Recreates the node's nftables tables after another program removed them. The large Service table is rewritten
+    /// only if it is really missing.
     private func repair() throws {
         try loadNodeTables()
         if configuration.overlay != .foreign { try network.repair() }

@@ -6,10 +6,10 @@ import Logging
 import NodeHost
 
 struct FirewallAgent {
-    /// A firewall that is reloaded may lose rules, so that it must be looked at again.
+    /// The interval between checks. They are repeated because reloading a firewall can remove rules.
     static let lookEvery: Duration = .seconds(60)
-    /// After this many checks that find the rules unchanged, probe packets are sent again, because sets and programs
-    /// can change too.
+    /// While the rules are unchanged, probe packets are sent only at every this many checks. They are still needed,
+    /// because the contents of sets can change without any rule changing.
     private static let looksMax = 10
 
     var checks: [FirewallCheck]
@@ -18,8 +18,11 @@ struct FirewallAgent {
 
     /// The result of the last check of one address family's firewall.
     private struct Memory {
+        /// A hash of the firewall's rules, which shows whether they have changed.
         var fingerprint: Int?
+        /// The number of checks since probe packets were last sent.
         var looks = 0
+        /// The last problem that was logged, so that it is not logged again.
         var told: String?
     }
 

@@ -1,5 +1,5 @@
-// Finds out whether the machine's firewalls pass packets of pods in one address family, and which commands open them.
-// A thrown error means that the check has no result.
+// Checks whether the machine's firewalls let pod traffic of one IP family through, and finds the commands that would
+// open them. A thrown error means that the check was inconclusive.
 import API
 import Network
 import Proxy
@@ -25,8 +25,8 @@ package struct FirewallCheck: Sendable {
     /// The directions in which a firewall drops packets of pods, and the commands that open it.
     package struct Trouble: Hashable, Sendable, CustomStringConvertible {
         package var drops: [FirewallDrop]
-        /// The commands that open this firewall; a second firewall may still drop the packets. Empty when they would
-        /// replace a rule of the administrator.
+        /// The commands that open the firewall; another firewall may still drop the packets afterwards. A command that
+        /// would replace one of the administrator's rules is left out.
         package var commands: [[String]]
 
         package var description: String {
@@ -98,7 +98,7 @@ package struct FirewallCheck: Sendable {
     }
 }
 
-/// The chains and rules of one family that are not the worker's.
+/// The nftables chains and legacy iptables rules of one IP family. `base` excludes Tern's own chains.
 private struct RuleState {
     var chains: [ChainPlace]
     var base: [NetfilterSocket.BaseChain]
@@ -117,7 +117,7 @@ private struct RuleState {
         // Where only legacy iptables is installed, its program has no `-legacy` suffix.
         let found = ["\(program)-legacy", program].first { Subprocess.find($0) != nil }
         legacyProgram = found ?? "\(program)-legacy"
-        // The calling thread's network namespace, which may differ from the process's.
+        // Read the calling thread's network namespace, which may differ from the process's.
         let path = "/proc/thread-self/net/\(list)"
         let names = Files.exists(path) ? try Files.text(path).split(separator: "\n") : []
         hasLegacyRules = names.contains("filter")

@@ -1,6 +1,6 @@
 // Tests the firewall by sending packets as a pod would, and tracing which chain drops them. Parsing the rules would not
-// work: they jump, use sets, and come from programs with their own formats. No probe leaves the machine, because a
-// final chain of ours drops those that every firewall has accepted.
+// work, because they jump between chains, use sets, and come from many programs. No probe leaves the machine: a chain
+// with the last priority drops every probe that the firewalls have accepted.
 import API
 import Network
 import Proxy
@@ -15,7 +15,8 @@ package enum PodWay: Hashable, Sendable, CaseIterable {
     case toPods
 }
 
-/// A way that is closed, and the chain at whose start an accepting rule opens it; nil for a table of `iptables-legacy`.
+/// A blocked direction, and the base chain at whose start an accept rule would open it. `place` is nil for a table of
+/// `iptables-legacy`.
 package struct FirewallDrop: Hashable, Sendable {
     package var way: PodWay
     package var place: ChainPlace?
@@ -25,12 +26,13 @@ package struct FirewallDrop: Hashable, Sendable {
 
 struct FirewallProbe {
     static let table = "tern-probe"
-    /// Any port, for packets that go through the node.
+    /// An arbitrary destination port for probes that the node forwards.
     private static let port: UInt16 = 8080
 
     private let family: IPFamily
     private let services: [LocalService]
-    /// The last address of the pods' range, which no pod has, and two for documentation (RFC 5737, RFC 3849).
+    /// The addresses of the probes. `pod` is the last address of the pod CIDR, which no real pod has. `world` stands
+    /// for another machine and `local` for this node; both are documentation addresses (RFC 5737, RFC 3849).
     private let (pod, world, local): (IPAddress, IPAddress, IPAddress)
 
     /// `services` are those that the node itself offers to pods.
@@ -44,8 +46,8 @@ struct FirewallProbe {
         local = IPAddress(family, number: documentation.number + 2) ?? documentation
     }
 
-    /// The kinds of traffic that the firewall drops. Throws if the kernel gives no trace, which must not count as
-    /// passing.
+    /// Sends the probes and returns the directions that the firewall blocks. Throws if the kernel produces no trace,
+    /// because that must not count as a pass.
     func run(_ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in
@@ -60,8 +62,9 @@ struct FirewallProbe {
         return try result.get()
     }
 
-    /// A machine forwards packets only once its worker runs, or the operator wants it to. In IPv4 the link's own
-    /// setting is enough; in IPv6 the machine's counts, which changes its routes.
+    /// Ensures that the probe link forwards packets, which a machine may not do before its worker runs. For IPv4 it
+    /// enables forwarding on the link alone. IPv6 has only a machine-wide setting that affects routes, so it throws if
+    /// that is off.
     private func forward() throws {
         guard family == .v4 else {
             guard KernelSetting("net/ipv6/conf/all/forwarding").value != 0 else {
@@ -113,7 +116,8 @@ struct FirewallProbe {
         return drops
     }
 
-    /// A worker that does not run has no addresses of Services.
+    /// Returns the probe packets for each direction. If the worker is not running, the node has no Service addresses
+    /// yet, so a DNS query to `local` stands in for them.
     private func packets() throws -> [(PodWay, ProbePacket)] {
         let own = try LocalAddresses.all()
         var toNode = services.filter { own.contains($0.address) }.flatMap { service in
@@ -128,7 +132,7 @@ struct FirewallProbe {
         ]
     }
 
-    /// Finds the drop in a packet's steps; nil if every firewall let it pass.
+    /// Finds the firewall chain that dropped a traced packet. Returns nil if every firewall accepted it.
     static func drop(
         _ way: PodWay, _ steps: [TraceStep], _ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
     ) throws(WorkerError) -> FirewallDrop? {
@@ -138,11 +142,11 @@ struct FirewallProbe {
             throw WorkerError("a packet was lost, and no rule dropped it")
         }
         if last.place.table == table { return nil }
-        // The rule that drops may be in a chain to which the base chain jumps.
+        // Find the last base chain in the trace, because the dropping rule may be in a chain that it jumps to.
         guard !last.place.table.hasPrefix("tern-"),
             let chain = steps.compactMap({ step in base.first { $0.place == step.place } }).last
         else { throw WorkerError("\(last.place.table) \(last.place.chain) dropped a packet") }
-        // Many rule sets drop documentation addresses on ingress, which says nothing about other addresses.
+        // Ignore a drop of `world` in prerouting: many rule sets drop documentation addresses there, but not real ones.
         return way == .toPods && chain.hook == 0 ? nil : FirewallDrop(way, chain.place)
     }
 }

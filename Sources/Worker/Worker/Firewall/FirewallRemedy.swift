@@ -1,11 +1,11 @@
-// Generates the commands that make a machine's firewall accept pod traffic. An accept rule works only in the table that
-// drops the packets. So it must go into that chain, or be added through the program that manages the chain and would
-// otherwise overwrite it. No I/O.
+// Generates the commands that make a machine's firewall accept pod traffic. An accept rule has an effect only in the
+// chain that would drop the packets. If a program such as ufw manages that chain, the rule must be added through that
+// program, which would otherwise overwrite it. No I/O.
 import API
 import Network
 
 package struct FirewallRemedy: Hashable, Sendable {
-    /// The program that has written a chain, or can change it.
+    /// The program through which a chain must be changed.
     package enum Keeper: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
 
     /// Marks Tern's rules in the firewall's listing.
@@ -32,7 +32,7 @@ package struct FirewallRemedy: Hashable, Sendable {
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy
         }
         let names = chains.filter { $0.family == place.family && $0.table == place.table }.map(\.chain)
-        // firewalld has its own table, or chains in that of iptables.
+        // firewalld uses either its own table or chains in the iptables tables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
         let isOfIptables = place.family != "inet" && place.table == "filter"
@@ -44,7 +44,7 @@ package struct FirewallRemedy: Hashable, Sendable {
         let keeper = keeper(of: drop.place)
         switch keeper {
         case .firewalld:
-            // Two commands: one is permanent, and one takes effect now.
+            // Return two commands: one saves the setting, and the other applies it immediately.
             let zone = ["--zone=trusted", "--add-source=\(pods)"]
             return [["firewall-cmd", "--permanent"] + zone, ["firewall-cmd"] + zone]
         case .ufw:
@@ -61,14 +61,14 @@ package struct FirewallRemedy: Hashable, Sendable {
             let program = keeper == .iptablesLegacy ? legacyProgram : "\(range.isV4 ? "iptables" : "ip6tables")-nft"
             let chain = drop.place?.chain ?? (drop.way == .toNode ? "INPUT" : "FORWARD")
             let rule = [chain, source ? "-s" : "-d", pods, "-m", "comment", "--comment", Self.mark, "-j", "ACCEPT"]
-            // Where the rule is there already, something else than this table drops the packets.
+            // If the rule already exists, something other than this table is dropping the packets.
             if legacyRules.contains("-A " + rule.joined(separator: " ")) { return [] }
             return [[program, "-w", "-I"] + rule]
         }
     }
 
-    /// Whether a ufw command would replace a rule of the machine's owner, since ufw keeps one rule for the same
-    /// packets. `added` is the output of `ufw show added`.
+    /// Whether a ufw command would replace one of the administrator's blocking rules; ufw keeps only one rule per
+    /// match. `added` is the output of `ufw show added`.
     package static func replaces(_ command: [String], added: String) -> Bool {
         func packets(_ words: [String]) -> [String] {
             Array(words.prefix { $0 != "comment" }).filter { !["allow", "deny", "reject", "limit"].contains($0) }

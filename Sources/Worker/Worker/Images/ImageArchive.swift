@@ -1,6 +1,6 @@
-// Makes a container image in memory: one layer, OCI layout and Docker archive in one tar, as `ctr images import` and
-// `docker load` accept it. Used for the sandbox image of every worker and for the small images of the development
-// cluster.
+// Builds a single-layer container image in memory. The tar file is both an OCI layout and a Docker archive, so
+// `ctr images import` and `docker load` accept it. It is used for the sandbox image and for the small images of the
+// development cluster.
 import Crypto
 
 /// One image: its reference, its files and how it starts.

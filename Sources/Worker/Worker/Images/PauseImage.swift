@@ -1,5 +1,5 @@
-// The sandbox image: one static program of a few dozen machine instructions that ignores its children (so that the
-// kernel reaps them) and sleeps until it is killed. It is written out as an ELF file here, so that a worker needs
+// The sandbox (pause) image. Its only file is a tiny static program that ignores SIGCHLD, so that the kernel reaps
+// orphaned processes, and then sleeps until it is killed. The ELF file is assembled here, so that a worker needs
 // neither a compiler nor a registry.
 
 package enum PauseImage {
@@ -45,7 +45,7 @@ package enum PauseImage {
 
     #if arch(arm64)
         private static let machine: UInt16 = 183
-        /// sp -= 32; {SIG_IGN, 0, 0, 0}; rt_sigaction(SIGCHLD, sp, 0, 8); for (;;) ppoll(0, 0, 0, 0)
+        /// The machine code for: `rt_sigaction(SIGCHLD, {SIG_IGN}, 0, 8); for (;;) ppoll(0, 0, 0, 0);`
         private static let code: [UInt8] = [
             0xff, 0x83, 0x00, 0xd1, 0x28, 0x00, 0x80, 0xd2, 0xe8, 0x7f, 0x00, 0xa9, 0xff, 0x7f, 0x01, 0xa9,
             0x20, 0x02, 0x80, 0xd2, 0xe1, 0x03, 0x00, 0x91, 0x02, 0x00, 0x80, 0xd2, 0x03, 0x01, 0x80, 0xd2,
@@ -55,7 +55,7 @@ package enum PauseImage {
         ]
     #else
         private static let machine: UInt16 = 62
-        /// push 0 ×3; push SIG_IGN; rt_sigaction(SIGCHLD, rsp, 0, 8); for (;;) pause()
+        /// The machine code for: `rt_sigaction(SIGCHLD, {SIG_IGN}, 0, 8); for (;;) pause();`
         private static let code: [UInt8] = [
             0x6a, 0x00, 0x6a, 0x00, 0x6a, 0x00, 0x6a, 0x01,  // push 0; push 0; push 0; push 1
             0xb8, 0x0d, 0x00, 0x00, 0x00,  // mov eax, 13

@@ -1,5 +1,5 @@
-// Writes ustar archives in memory, the format of an image's layers and of the image's file. Deterministic: no times, no
-// owners. Names longer than 100 bytes are refused by precondition: all of ours are short.
+// Writes ustar archives in memory, for image layers and image files. The output is deterministic, because it has no
+// timestamps or owners. A name longer than 100 bytes is a precondition failure; all of Tern's names are shorter.
 
 struct TarArchive {
     private(set) var bytes: [UInt8] = []

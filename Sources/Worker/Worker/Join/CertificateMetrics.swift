@@ -26,7 +26,7 @@ struct CertificateMetrics: Sendable {
         }
     }
 
-    /// A certificate that cannot be read has no figure.
+    /// Sets the gauge to the certificate's remaining seconds, or removes the value if the certificate is unreadable.
     private static func show(_ path: String, _ family: MetricFamily) {
         do throws(PKIError) {
             let end = try ClientCertificate(pem: try PrivateFile.read(path)).notAfter

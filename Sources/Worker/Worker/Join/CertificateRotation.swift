@@ -8,14 +8,14 @@ import NetHTTP
 import NetPKI
 import Network
 
-/// How far the renewal of one certificate is.
+/// The renewal state of one certificate.
 package struct Renewal: Sendable {
     package typealias Time = ContinuousClock.Instant
     /// The interval between checks of a certificate that is not due for renewal.
     static let lookEvery: Duration = .seconds(30)
     /// The interval between checks of an undecided request, and the pause after the first failure.
     static let pauseMin: Duration = .seconds(60)
-    /// The longest pauses after a failure without an answer, and after a rejection.
+    /// The maximum back-off after an error (`silence`) and after a denied request (`refusal`).
     private static let pausesMax: (silence: Duration, refusal: Duration) = (.seconds(600), .seconds(3600))
     private static let tellEvery: Duration = .seconds(3600)
 
@@ -35,7 +35,7 @@ package struct Renewal: Sendable {
 
     fileprivate mutating func wait(from now: Time) { nextAt = now + Self.pauseMin }
 
-    /// The pauses double.
+    /// Records a failure and schedules the next attempt with exponential back-off.
     fileprivate mutating func fail(isRefusal: Bool, at now: Time) {
         let longest = isRefusal ? Self.pausesMax.refusal : Self.pausesMax.silence
         nextAt = now + min(longest, Self.pauseMin * (1 << min(failures, 10)))
@@ -51,7 +51,7 @@ package struct Renewal: Sendable {
 }
 
 package struct CertificateRotation: Sendable {
-    /// How long a new request is watched closely: controllers sign within a second.
+    /// How long a new request is polled at short intervals. Controllers normally sign within a second.
     private static let patience: Duration = .seconds(10)
 
     private let node: String
@@ -82,7 +82,7 @@ package struct CertificateRotation: Sendable {
     /// Runs until the task is cancelled.
     func run() async {
         let chance = Double.random(in: 0..<1)
-        // Serving first: a certificate that was for both uses is replaced by two.
+        // Handle the serving certificate first, because a dual-purpose certificate is replaced by two separate ones.
         var renewals = [Renewal(.serving), Renewal(.client)]
         while !Task.isCancelled {
             for i in renewals.indices {
@@ -93,7 +93,8 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// Takes the next due step in renewing one certificate. `chance` (0..<1) spreads the nodes.
+    /// Takes the next step in renewing one certificate, if one is due. `chance` is a random number in 0..<1 that keeps
+    /// nodes from renewing at the same time.
     package func advance(
         _ renewal: inout Renewal, chance: Double, now: Renewal.Time, patience: Duration
     ) async {
@@ -118,7 +119,7 @@ package struct CertificateRotation: Sendable {
         switch try await posted.answer(through: client, within: isNew ? patience : .zero) {
         case .issued(let issued):
             do throws(PKIError) { try show(issued, isServing: isServing) } catch {
-                // The certificate does not match its key, and never will.
+                // Drop the request, because its certificate is unusable and a retry would fetch the same one.
                 renewal.posted = nil
                 throw error
             }
@@ -140,7 +141,7 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// Uses the certificate for new connections. An unusable certificate must not get into the node's files.
+    /// Uses the certificate for new connections. Call this before saving it: it throws if the certificate is unusable.
     private func show(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
         if isServing {
             try servingTLS.replace(identity: try TLSIdentity(issued))
@@ -151,7 +152,7 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// An event on the Node, and a line in the log.
+    /// Reports a problem as a log line and as an event on the Node, at most once per `tellEvery`.
     private func tell(_ renewal: inout Renewal, _ now: Renewal.Time, _ problem: String) {
         guard renewal.mayTell(at: now) else { return }
         let name = renewal.purpose == .serving ? "serving" : "client"
@@ -162,9 +163,9 @@ package struct CertificateRotation: Sendable {
         events.record(reference, warning: true, reason: "CertificateNotRenewed", message: message, through: client)
     }
 
-    // MARK: what is due
+    // MARK: deciding when to renew
 
-    /// Whether the CA that currently signs issued this certificate. During a rotation that CA comes first in the file.
+    /// Whether the certificate was issued by the current signing CA, which is the first one in the CA file.
     private func isOfPresentAuthority(_ certificate: ClientCertificate) throws(PKIError) -> Bool {
         guard PrivateFile.exists(files.authority) else { return true }
         return try ClientCertificate(pem: try PrivateFile.read(files.authority)).commonName
@@ -178,7 +179,7 @@ package struct CertificateRotation: Sendable {
         let renewAt = CertificateLife.renewAt(
             notBefore: certificate.notBefore, notAfter: certificate.notAfter, chance: chance)
         if try renewAt <= Int64(Timestamp.nowSeconds()) || !isOfPresentAuthority(certificate) { return true }
-        // A certificate for both uses was issued from the identity directory, together with the node's addresses.
+        // Also renew the serving certificate if it lacks one of the node's addresses.
         let known = certificate.ipAddresses.map { IPAddress($0) }
         return isServing && !addresses.map { IPAddress($0) }.allSatisfy(known.contains)
     }

@@ -1,6 +1,6 @@
-// A node's part in the rotation of the cluster's keys. It installs the CAs that the masters publish, discards pods'
-// tokens that an old key signed, and reports the keys that it uses in an annotation of its Node. `CertificateRotation`
-// renews the certificates. It trusts a CA only if a trusted master sent it.
+// The node's part in rotating the cluster's keys. It installs the CAs that the masters publish, discards pod tokens
+// that were signed with an old key, and reports the keys in use in an annotation on its Node. New CAs are accepted only
+// from an already trusted master. `CertificateRotation` renews the node's own certificates.
 import API
 import Logging
 import NetPKI
@@ -8,14 +8,15 @@ import Synchronization
 
 package final class KeyFollower: Sendable {
     package typealias Time = ContinuousClock.Instant
-    /// The time after old tokens were dropped by which all pods have new ones. Volumes are refreshed each minute.
+    /// How long after old tokens were dropped all pods have new ones. Volumes are refreshed every minute.
     static let tokensSettleIn: Duration = .seconds(90)
     /// The interval between checks of the Node, which may have been recreated.
     static let lookEvery: Duration = .seconds(600)
 
     private struct State {
-        /// When the last token of another key was dropped.
+        /// When a token that was signed with an old key was last dropped.
         var droppedAt: Time
+        /// The keys that were last reported in the Node's annotation.
         var told: NodeKeys?
         var toldAt: Time?
     }
@@ -43,7 +44,7 @@ package final class KeyFollower: Sendable {
     /// Adopts the keys in `settings`, which come from a master. `dropTokens` drops the tokens that the given key did
     /// not sign, and returns whether there were any.
     package func follow(_ settings: JSON, now: Time, dropTokens: (_ key: String) -> Bool) async {
-        // Masters of the first release do not tell their CAs.
+        // Masters of the first release do not publish their CAs.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }
         do {
             try trust(authorities)
@@ -54,6 +55,7 @@ package final class KeyFollower: Sendable {
         } catch { logger.warning("the node does not follow the cluster's keys: \(error)") }
     }
 
+    /// Installs the CA bundle that a master sent. Throws if it has no CA in common with the current bundle.
     private func trust(_ authorities: String) throws(PKIError) {
         let present = try PrivateFile.read(files.authority)
         guard authorities != present else { return }

@@ -10,7 +10,7 @@ import NetPKI
 package enum MasterClock {
     private static let answerTime = TimeAmount.seconds(5)
 
-    /// How this machine's clock differs from that of the first master that answers; nil if none does.
+    /// Returns the difference between this machine's clock and that of the first master that answers; nil if none does.
     package static func difference(
         _ masters: [Backend], group: any EventLoopGroup, logger: Logger
     ) async -> ClockDifference? {

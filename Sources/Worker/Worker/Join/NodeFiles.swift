@@ -1,6 +1,6 @@
 // The files of a node's identity, in one directory: the cluster's CA, the client certificate for the API, and the
-// kubelet's serving certificate. A node whose certificate was issued directly from a master's `pki` directory has one
-// for both uses.
+// kubelet's serving certificate. A node that was set up directly from a master's `pki` directory has a single
+// dual-purpose certificate instead (`isForBothUses`).
 import NetPKI
 
 package struct NodeFiles: Sendable {
@@ -9,18 +9,19 @@ package struct NodeFiles: Sendable {
     package init(dataDirectory: String) { folder = "\(dataDirectory)/pki" }
 
     package var authority: String { "\(folder)/ca.crt" }
-    /// The file with the fingerprints of the cluster's former CAs, which older flags and commands still name.
+    /// The fingerprints of the cluster's former CAs. Join commands and flags from before a rotation still contain them.
     package var formerAuthorities: String { "\(folder)/ca.former" }
     package var certificate: String { "\(folder)/kubelet.crt" }
     package var key: String { "\(folder)/kubelet.key" }
     package var servingCertificate: String { "\(folder)/kubelet-serving.crt" }
     var servingKey: String { "\(folder)/kubelet-serving.key" }
-    /// The token, while the node joins.
+    /// The bootstrap token. The file exists only while the node joins.
     package var token: String { "\(folder)/bootstrap-token" }
-    /// The request for the first certificate, while the node joins: its name, the node's, and the key.
+    /// The pending request for the first certificate: its name, the node's name and the private key. The file exists
+    /// only while the node joins.
     package var request: String { "\(folder)/kubelet.request" }
 
-    /// The request of an interrupted join. Its token may be used up by that.
+    /// Returns the saved request of an interrupted join. It must be resumed, because it may have used up the token.
     package func request(of node: String) throws -> PostedRequest? {
         guard Files.exists(request) else { return nil }
         let parts = try Files.text(request).split(separator: "\n", maxSplits: 2, omittingEmptySubsequences: false)
@@ -46,7 +47,7 @@ package struct NodeFiles: Sendable {
 
     var isForBothUses: Bool { !Files.exists(servingCertificate) }
 
-    /// Keeps a certificate for both uses as the server's own, before the client's is replaced.
+    /// Saves a dual-purpose certificate as the serving certificate. Call this before replacing the client certificate.
     func keepForServing() throws(PKIError) {
         guard isForBothUses else { return }
         let present = IssuedCertificate(
@@ -54,8 +55,8 @@ package struct NodeFiles: Sendable {
         try write(present, isServing: true)
     }
 
-    /// Removes the certificates of a node that was off for longer than they last: it has to join again. `now`: seconds
-    /// since 1970. True when there were any.
+    /// Removes the node's certificates if the client certificate has expired, so that the node joins again. `now` is in
+    /// seconds since 1970. Returns whether they were removed.
     package func removeEndedCertificates(now: Double) throws -> Bool {
         guard Files.exists(certificate),
             Double(try ClientCertificate(pem: try PrivateFile.read(certificate)).notAfter) < now
@@ -64,7 +65,7 @@ package struct NodeFiles: Sendable {
         return true
     }
 
-    /// Writes the key first, so that no certificate is without its key.
+    /// Saves a certificate and its key. The key is written first, so that a certificate never exists without a key.
     func write(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
         try PrivateFile.write(issued.keyPEM, to: isServing ? servingKey : key)
         try PrivateFile.write(issued.certificatePEM, to: isServing ? servingCertificate : certificate, mode: 0o644)
@@ -73,8 +74,8 @@ package struct NodeFiles: Sendable {
 
 /// When a certificate is to be replaced. No I/O.
 package enum CertificateLife {
-    /// The time to renew a certificate: after 70 to 90% of its lifetime, as in upstream. `chance` (0..<1) spreads the
-    /// nodes.
+    /// Returns the time at which to renew a certificate: after 70 to 90% of its lifetime, as in Kubernetes. `chance` is
+    /// a random number in 0..<1 that selects the point in that interval.
     package static func renewAt(notBefore: Int64, notAfter: Int64, chance: Double) -> Int64 {
         let life = Double(max(0, notAfter &- notBefore))
         return notBefore &+ Int64((life * (0.7 + 0.2 * min(max(chance, 0), 1))).rounded())

@@ -1,7 +1,8 @@
-// Joins a machine to the cluster as a node (TLS bootstrapping). The operator supplies a server, a token and the hash of
-// the cluster's CA. The machine fetches the CA certificate, checks it against the hash, and verifies all later
-// connections with it. It uses the token to request a client certificate, and that to request the kubelet's serving
-// certificate. A node that has both requests nothing.
+// Joins a machine to the cluster as a node (TLS bootstrapping). The operator supplies a server, a bootstrap token and
+// the hash of the cluster's CA. Joining has three steps, each of which is skipped if its file already exists:
+// - Fetch the CA certificate and check it against the hash. All later connections are verified with it.
+// - Request a client certificate, authenticating with the token.
+// - Request the kubelet's serving certificate, authenticating with the client certificate.
 import API
 import APIClient
 import Logging
@@ -16,18 +17,18 @@ package struct NodeJoin: Sendable {
     static let authorityBytesMax = 64 << 10
     package static let usualPort = 6443
     private static let hashPrefix = "sha256:"
-    /// The pause before a service whose certificate was denied requests another.
+    /// The pause after a denied request before the next one, if `waitsForAdministrator` is set.
     private static let deniedPause: Duration = .seconds(60)
 
     package var node: String
-    /// The node's address, or one of each family with a comma between them.
+    /// The node's address, or a comma-separated IPv4 and IPv6 address.
     package var address: String
     package var servers: [Backend]
     package var token: String
     /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
     package var authorityHash: String
     package var files: NodeFiles
-    /// Whether to keep waiting if no controller approves a request.
+    /// Whether to keep waiting if a request is denied or not approved in time, as a worker that runs as a service does.
     package var waitsForAdministrator = false
 
     package init(
@@ -72,7 +73,7 @@ package struct NodeJoin: Sendable {
         hashPrefix + (try ClientCertificate(pem: pem).fingerprintSHA256)
     }
 
-    /// Makes the files complete; repeats safely.
+    /// Obtains the CA and the certificates that the node still lacks. It is safe to call repeatedly.
     package func run(group: any EventLoopGroup, logger: Logger) async throws {
         do { try await complete(group, logger) } catch {
             throw await clockTrouble(behind: error, group, logger) ?? error
@@ -127,7 +128,7 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// Whether this machine's files are of the cluster with the given hash, which may be one of a former CA.
+    /// Whether the saved CA belongs to the cluster that `authorityHash` identifies. The hash of a former CA counts too.
     package func isOfThisCluster() throws -> Bool {
         guard Files.exists(files.authority) else { return false }
         let former = Files.exists(files.formerAuthorities) ? try Files.text(files.formerAuthorities) : ""
@@ -135,14 +136,15 @@ package struct NodeJoin: Sendable {
         return try Self.pinned(try PrivateFile.read(files.authority), authorityHash) != nil
     }
 
-    /// Advice about a token that the masters do not take. No I/O.
+    /// Returns the error message for a bootstrap token that the masters rejected. No I/O.
     package static func refusedToken(_ error: StatusError) -> String {
         let why = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
         return "\(why): 'tern token create --join worker' on a master prints a new command, which is valid for 24 hours"
     }
 
-    /// Goes on with the request of an interrupted join. A service asks again when it is denied: the node whose name it
-    /// wants may be gone later.
+    /// Obtains a certificate, resuming the request of an interrupted join if there is one. With
+    /// `waitsForAdministrator`, a denied request is repeated, because another node with the same name may be removed
+    /// later.
     private func certificate(
         _ request: SigningRequest, _ client: RESTClient, _ logger: Logger
     ) async throws -> IssuedCertificate {
@@ -162,8 +164,8 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// Handles a request that was not signed in time. A service only warns: if it exited, it would restart and post
-    /// another request, for ever.
+    /// Handles a request that was not signed in time. With `waitsForAdministrator` it only warns, because a service
+    /// that exited would be restarted and post another request each time.
     private func late(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")
@@ -182,7 +184,7 @@ package struct NodeJoin: Sendable {
             group: group, logger: logger)
     }
 
-    /// The certificate from the first server that answers; trusted only when it has the given hash.
+    /// Fetches the CA certificate, trying the servers in order, and accepts it only if it has the expected hash.
     package func fetchAuthority(_ group: any EventLoopGroup, _ logger: Logger) async throws -> String {
         let tls = try ClientTLS(trustRootsPEM: nil, skipsVerification: true)
         let http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
@@ -204,8 +206,8 @@ package struct NodeJoin: Sendable {
         throw WorkerError("cannot fetch the cluster's authority: \(last)")
     }
 
-    /// The certificate with this hash and the CAs above it, without which TLS does not trust it. Nothing vouches for
-    /// others beside it.
+    /// Returns the certificate in `pem` that has this hash, together with its issuers, which TLS needs in order to
+    /// trust it. Other certificates are dropped, because the hash does not vouch for them. Returns nil if none matches.
     package static func pinned(_ pem: String, _ hash: String) throws(PKIError) -> String? {
         guard hash.hasPrefix(hashPrefix) else { return nil }
         return try TrustBundle.chain(from: String(hash.dropFirst(hashPrefix.count)), in: pem)

@@ -1,5 +1,5 @@
-// Normalizes a host name such as `DB-Server-7` to a valid node name. As in Kubernetes' kubelet it is lowercased, before
-// it gets into a certificate.
+// Normalizes a host name such as `DB-Server-7` to a valid node name. The name is lowercased, as the Kubernetes kubelet
+// does, before it is put into a certificate.
 import NetPKI
 
 package enum NodeName {
@@ -18,7 +18,8 @@ package enum NodeName {
         return name
     }
 
-    /// The name of a machine that joins or founds a cluster. Fresh images are all named `localhost`.
+    /// Normalizes the name of a machine that joins or creates a cluster. It rejects `localhost`, which many freshly
+    /// installed machines share.
     package static func ofMachine(_ text: String) throws(WorkerError) -> String {
         let name = try normalized(text)
         guard name != "localhost", !name.hasPrefix("localhost.") else {
@@ -38,8 +39,8 @@ package enum NodeName {
 }
 
 extension NodeFiles {
-    /// Removes certificates that name this node in capital letters: the API knows no such node, and refuses them
-    /// forever. True when there were any.
+    /// Removes certificates whose node name differs from `node` only in case, which the API would always reject.
+    /// Returns whether they were removed.
     package func removeCertificates(inOtherLettersThan node: String) throws -> Bool {
         guard Files.exists(certificate) else { return false }
         let present = try ClientCertificate(pem: try PrivateFile.read(certificate)).commonName

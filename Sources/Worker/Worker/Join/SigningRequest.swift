@@ -25,9 +25,11 @@ package struct SigningRequest: Sendable {
         self.purpose = purpose
     }
 
-    /// Returns the certificate with its key; throws when it is refused. `earlier`: the same request, posted before.
-    /// `keep` is given a new one before it is posted. `isLate` is called with the request's name when no controller
-    /// signs it in time: it throws to give up, else the wait continues, for an administrator.
+    /// Posts the request and waits for the certificate. Throws `SigningDenial` if it is denied.
+    /// - `earlier`: a request from an interrupted run, which is resumed instead of posting a new one.
+    /// - `keep`: called with a new request before it is posted, so that the caller can save it.
+    /// - `isLate`: called once if the request is still pending after `time`. It throws to give up, or returns to keep
+    ///   waiting for an administrator.
     package func run(
         through client: any ObjectClient, within time: Duration = .seconds(waitSecondsMax),
         earlier: PostedRequest? = nil, keep: (PostedRequest) throws -> Void = { _ in },
@@ -48,15 +50,17 @@ package struct SigningRequest: Sendable {
                 case .undecided: if !isKnownAsLate { try isLate(posted.name) }
                 }
             } catch let error as StatusError where error.code >= 500 && isKnownAsLate {
-                // The masters are unreachable, so another request would not be decided sooner.
+                // Keep waiting for this request. While the masters are failing, a new one would not be decided any
+                // sooner.
             }
             (time, isKnownAsLate) = (.zero, true)
             try await Task.sleep(for: Self.latePollEvery)
         }
     }
 
-    /// Generates a key and requests its certificate. The request's name is chosen here, so that an interrupted command
-    /// can find it again. That matters because the node's name stays reserved for some minutes.
+    /// Generates a key and posts the CertificateSigningRequest. The client chooses the request's name, so that an
+    /// interrupted join can resume it. A second request could fail, because the first reserves the node's name for some
+    /// minutes.
     package func post(
         through client: any ObjectClient, keep: (PostedRequest) throws -> Void = { _ in }
     ) async throws -> PostedRequest {
@@ -68,7 +72,7 @@ package struct SigningRequest: Sendable {
         do throws(StatusError) {
             _ = try await client.create(.certificateSigningRequests, namespace: nil, object)
         } catch {
-            // The answer to a first try was lost.
+            // `AlreadyExists` means that an earlier attempt succeeded but its response was lost.
             guard error.isAlreadyExists else { throw error }
         }
         return posted
@@ -86,7 +90,7 @@ package struct SigningRequest: Sendable {
             usages: [purpose == .serving ? .server : .client])
     }
 
-    /// The object to be posted. No I/O.
+    /// Builds the CertificateSigningRequest object. No I/O.
     package static func object(_ requestPEM: String, _ purpose: Purpose) -> JSON {
         let isServing = purpose == .serving
         return [
@@ -101,20 +105,20 @@ package struct SigningRequest: Sendable {
         ]
     }
 
-    /// Why the request will never be signed; nil while it may. No I/O.
+    /// Returns the reason if the request was denied or has failed, and nil otherwise. No I/O.
     package static func refusal(_ request: JSON) -> String? {
         for condition in request["status", "conditions"]?.elements ?? [] {
             let type = condition["type"]?.string ?? ""
             guard type == "Denied" || type == "Failed" else { continue }
             let message = condition["message"]?.string ?? ""
-            // The masters' own denials say everything.
+            // The message of an automatic denial is self-explanatory and needs no prefix.
             return condition["reason"]?.string == "AutoDenied" ? message : "\(type): \(message)"
         }
         return nil
     }
 }
 
-/// A request in the API, with the key that its certificate will belong to.
+/// A CertificateSigningRequest that has been posted, and the private key for its certificate.
 package struct PostedRequest: Sendable, Hashable {
     package enum Answer: Sendable {
         case issued(IssuedCertificate)
@@ -126,7 +130,7 @@ package struct PostedRequest: Sendable, Hashable {
     package var name: String
     var keyPEM: String
 
-    /// Looks at the request, and again until it is decided or the time has passed.
+    /// Polls the request until it is decided or `time` has passed. It is read at least once.
     func answer(through client: any ObjectClient, within time: Duration) async throws -> Answer {
         let end = ContinuousClock.now + time
         while true {

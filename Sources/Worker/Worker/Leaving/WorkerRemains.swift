@@ -11,7 +11,8 @@ import Pods
 import Proxy
 
 package struct WorkerRemains {
-    /// Seconds that processes have after SIGKILL. One that waits for a dead disk or file server may take longer.
+    /// How long to wait for processes to exit after SIGKILL. One that is blocked on a dead disk or server may take
+    /// longer.
     private static let killSecondsMax = 10
     private static let cgroupTop = "/sys/fs/cgroup"
 
@@ -24,7 +25,7 @@ package struct WorkerRemains {
         self.ownAddresses = ownAddresses
     }
 
-    /// The process of `tern worker` with this data directory; nil when none runs.
+    /// Returns the process ID of the `tern worker` that uses this data directory, or nil if none is running.
     package static func program(_ dataDirectory: String) -> pid_t? {
         ProcessTable.read().entries.first { entry in
             entry.arguments.dropFirst().first == "worker"
@@ -42,7 +43,7 @@ package struct WorkerRemains {
         for directory in ["/run/tern/containerd", "/var/lib/kubelet/pods"] {
             attempt { for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) } }
         }
-        // A mount that is left belongs to a process that did not end: nothing is deleted below it.
+        // Delete the directory only if all went well, so that no files are removed through a remaining mount.
         if left.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
         SocketKeeper(dataDirectory: dataDirectory, logger: Logger(label: "tern.worker")).release()
         for step in [removeOverlay, removeAddresses, removeTables, removeConfiguration] { attempt(step) }
@@ -55,7 +56,7 @@ package struct WorkerRemains {
 
     private func endProcesses(_ graceSeconds: Int) -> [String] {
         let pods = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
-        // As a runtime does, sends the signal to the first process of each container.
+        // Send SIGTERM to the main process of each container, as a runtime does.
         for pid in ProcessTable.read().children(of: pods) { kill(pid, SIGTERM) }
         waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: pods).isEmpty }
         let runtime = "\(dataDirectory)/containerd/config.toml"
@@ -94,7 +95,7 @@ package struct WorkerRemains {
         try NetworkFile(logger: Logger(label: "tern.worker")).remove()
     }
 
-    /// The lines `table FAMILY NAME` of Tern's tables in a listing of nftables.
+    /// Extracts Tern's tables from the output of `nft list tables`, as lines of the form `table FAMILY NAME`.
     package static func ownTables(_ listing: String) -> [String] {
         listing.split(separator: "\n").map(String.init).filter { line in
             let words = line.split(separator: " ")
@@ -104,13 +105,13 @@ package struct WorkerRemains {
 
     // MARK: - Cgroups
 
-    /// The group of all pods, in each hierarchy.
+    /// The `kubepods` cgroup in each cgroup hierarchy.
     private static var cgroups: [String] {
         let folders = [cgroupTop] + Files.names(in: cgroupTop).map { "\(cgroupTop)/\($0)" }
         return folders.map { "\($0)/kubepods" }.filter { Files.exists("\($0)/cgroup.procs") }
     }
 
-    /// Groups with processes stay: the kernel refuses to remove them.
+    /// Removes a cgroup and its children. The kernel refuses to remove those that still have processes, so they stay.
     private static func removeCgroup(_ folder: String) {
         for name in Files.names(in: folder) where Files.exists("\(folder)/\(name)/cgroup.procs") {
             removeCgroup("\(folder)/\(name)")

@@ -1,5 +1,5 @@
-// Features of the kernel that this worker can use for its containers. containerd's configuration must name those that
-// are missing, or containerd refuses every container.
+// Detects the kernel features that containers can use here. Missing features must be disabled in containerd's
+// configuration, or every container would fail to start.
 
 package struct HostAbilities: Sendable, Equatable {
     /// Whether the worker may lower the OOM scores of processes (CAP_SYS_RESOURCE).

@@ -20,7 +20,7 @@ package struct KeptProcess: Sendable {
         self.logger = logger
     }
 
-    /// Starts the program, and again when it has ended, until the task is cancelled.
+    /// Starts the program and restarts it whenever it exits, until the task is cancelled.
     package func keepRunning() async {
         if process.pid != nil, !process.runs(command) {
             logger.notice("the \(name) that runs is another program or has other flags: it is replaced")
@@ -41,7 +41,7 @@ package struct KeptProcess: Sendable {
 
     private func start() throws -> pid_t {
         let started = try Subprocess.launch(command, log: nil)
-        // Without its file neither this keeper nor the next one would find it.
+        // Kill the process if its pid file cannot be written, because no supervisor could find it again.
         do { try process.record(started) } catch {
             kill(started, SIGKILL)
             throw error
@@ -49,7 +49,7 @@ package struct KeptProcess: Sendable {
         return started
     }
 
-    /// Stops the program gracefully, and by force after some seconds. A cancelled task leaves the end to the next call.
+    /// Sends SIGTERM, and SIGKILL after `endSecondsMax`. If the task is cancelled, it returns without sending SIGKILL.
     package func stop() async {
         guard let pid = process.pid else { return }
         kill(pid, SIGTERM)

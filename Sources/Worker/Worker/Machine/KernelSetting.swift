@@ -4,7 +4,7 @@ import Glibc
 import Logging
 import Network
 
-/// A number below `/proc/sys`.
+/// An integer sysctl, named by its path below `/proc/sys`.
 struct KernelSetting {
     var path: String
     init(_ name: String, in folder: String = "/proc/sys") { path = "\(folder)/\(name)" }
@@ -25,17 +25,18 @@ struct KernelSetting {
 }
 
 package enum NetworkSettings {
-    /// A node forwards packets; connections that one side has closed are tracked for an hour, open ones for a day.
+    /// Enables forwarding, and sets the conntrack timeouts: a day for established and an hour for half-closed
+    /// connections.
     private static let wanted = [
         ("net/ipv4/ip_forward", 1), ("net/netfilter/nf_conntrack_tcp_timeout_established", 86_400),
         ("net/netfilter/nf_conntrack_tcp_timeout_close_wait", 3_600)
     ]
-    /// The links to pods are new interfaces. Their addresses must answer at once, and not after the 1 to 2 s in which
-    /// the kernel asks whether another machine has them.
+    /// Enables IPv6 forwarding, and disables duplicate address detection on new interfaces, which would delay each new
+    /// pod's link by 1 to 2 s.
     private static let wantedV6 = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
 
-    /// The settings of connection tracking exist only once its module is loaded. On a machine that has just started and
-    /// has no firewall, the worker's own rules would load it, after the settings were due. Tests name another folder.
+    /// Loads the module `nf_conntrack` if needed, because its sysctls exist only once it is loaded. On a freshly booted
+    /// machine without a firewall, the worker's own rules would load it too late. Only tests pass `folder` and `run`.
     package static func loadTracking(
         in folder: String = "/proc/sys", _ logger: Logger, run: ([String]) throws -> Void = { try Subprocess.run($0) }
     ) {
@@ -45,8 +46,8 @@ package enum NetworkSettings {
         }
     }
 
-    /// A setting that cannot be made (a container without the right) is reported, and the worker continues.
-    /// `addresses`: the node's own.
+    /// Applies the settings. Failures, for example in an unprivileged container, are only logged. `addresses` are the
+    /// node's own addresses.
     package static func apply(_ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger) {
         var settings = wanted
         if families.contains(.v6) { settings += keptRoutes(addresses, logger) + wantedV6 }
@@ -55,9 +56,9 @@ package enum NetworkSettings {
         }
     }
 
-    /// Preserves routes from router advertisements. A machine that enables IPv6 forwarding drops them, including its
-    /// default route, unless the interface has `accept_ra` 2. The node's interface gets that setting even before any
-    /// advertisement; pods' interfaces never do.
+    /// Returns the `accept_ra=2` settings that keep routes from router advertisements. Without them, enabling IPv6
+    /// forwarding removes those routes, including the default route. They cover the interfaces that have such routes or
+    /// one of the node's addresses, but never those of pods.
     private static func keptRoutes(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
         do {
             return try LocalAddresses.devicesWithRouters(addresses).map { "net/ipv6/conf/\($0)/accept_ra" }

@@ -11,17 +11,17 @@ package struct MachineSettings: Sendable {
         case require
     }
 
-    /// A setting below `/proc/sys` and the values that will do.
+    /// A sysctl, the value to set, and a test for whether its current value is already acceptable.
     private struct Wish {
         var name: String
         var value: Int
         var isEnough: @Sendable (Int) -> Bool
     }
 
-    /// Connections that the kernel tracks: for each CPU, and for the smallest machine.
+    /// The size of the conntrack table: this many entries per CPU, but at least `connectionsMin`.
     private static let connectionsOfProcessor = 32_768
     private static let connectionsMin = 131_072
-    /// The kernel's number for the first namespace of process ids.
+    /// The kernel's fixed identifier for the initial PID namespace.
     private static let firstProcesses = "pid:[4026531836]"
 
     private let folder: String
@@ -42,19 +42,19 @@ package struct MachineSettings: Sendable {
             // Reboot after a kernel panic, while the pods restart elsewhere. A negative value reboots at once.
             Wish(name: "kernel/panic", value: 10) { $0 != 0 },
             Wish(name: "kernel/panic_on_oops", value: 1) { $0 == 1 },
-            // Each container has keys of its own.
+            // Raise the keyring quotas, because each container gets its own session key.
             Wish(name: "kernel/keys/root_maxkeys", value: 1_000_000) { $0 >= 1_000_000 },
             Wish(name: "kernel/keys/root_maxbytes", value: 25_000_000) { $0 >= 25_000_000 },
             Wish(name: "net/netfilter/nf_conntrack_max", value: connections) { $0 >= connections }
         ]
     }
 
-    /// Throws only by the rule `require`. A setting that cannot be made is reported, and the worker continues.
+    /// Applies the settings according to `rule`. Only `require` throws; with `set`, failures are just logged.
     package func apply(_ rule: Rule, _ logger: Logger) throws(WorkerError) {
         var missing: [String] = []
         for wish in wishes {
             let setting = KernelSetting(wish.name, in: folder)
-            // A kernel without a setting does without it.
+            // Skip settings that this kernel does not have.
             guard let value = setting.value, !wish.isEnough(value) else { continue }
             let words = "\(wish.name.replacing("/", with: "."))=\(wish.value)"
             guard rule == .set else {
@@ -73,7 +73,7 @@ package struct MachineSettings: Sendable {
         }
     }
 
-    /// Whether this process is on the machine itself, and in no namespace beside it.
+    /// Whether the worker may change machine-wide settings: it runs in the host's PID and network namespaces.
     static var areOurs: Bool {
         guard let network = Files.readLink("/proc/self/ns/net") else { return false }
         return Files.readLink("/proc/self/ns/pid") == firstProcesses && Files.readLink("/proc/1/ns/net") == network

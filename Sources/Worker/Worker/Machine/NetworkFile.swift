@@ -15,7 +15,8 @@ package struct NetworkFile: Sendable {
         self.logger = logger
     }
 
-    /// Puts Tern's part of `fresh` in place. A file that cannot be changed is set aside.
+    /// Writes the configuration `fresh`, merging it into the existing file if there is one. A file that cannot be
+    /// merged is renamed and replaced.
     package func write(_ fresh: String) throws {
         guard Files.exists(path) else { return try Files.write(fresh, to: path) }
         let present = try Files.text(path, limit: Self.bytesMax)
@@ -26,7 +27,8 @@ package struct NetworkFile: Sendable {
         if wanted != present || !Files.exists(path) { try Files.write(wanted, to: path) }
     }
 
-    /// Hides the file from the runtime. Additions of other programs are kept under another name.
+    /// Removes the file. If other programs have added to it, it is renamed instead, so that their additions are not
+    /// lost.
     package func remove() throws {
         guard Files.exists(path) else { return }
         guard CNIConfiguration.hasAdditions(try Files.text(path, limit: Self.bytesMax)) else {
@@ -35,7 +37,7 @@ package struct NetworkFile: Sendable {
         try setAside("has parts of other programs and is not used any more")
     }
 
-    /// Runtimes read names with certain ends only.
+    /// Renames the file to `*.old`, which runtimes ignore because they read only certain extensions.
     private func setAside(_ why: String) throws {
         try Files.rename(path, to: "\(path).old")
         logger.warning("\(path) \(why). It is now \(path).old")

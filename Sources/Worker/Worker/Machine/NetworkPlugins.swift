@@ -1,6 +1,6 @@
-// Gathers the CNI plugin binaries in one directory. Other networks and service meshes install theirs in /opt/cni/bin,
-// distributions use their own directories, and containerd before 2.1 searches only one. So the distribution's plugins
-// are linked into /opt/cni/bin, without replacing existing files.
+// Gathers the CNI plugin binaries in one directory, because containerd before 2.1 searches only one. Third-party
+// plugins are installed in /opt/cni/bin, whereas distributions use their own directories. The distribution's plugins
+// are therefore symlinked into /opt/cni/bin, without replacing existing files.
 import Glibc
 import Logging
 
@@ -21,7 +21,8 @@ package struct NetworkPlugins: Sendable {
         ["ptp", "host-local"].allSatisfy { name in ([folder] + sources).contains { Files.exists("\($0)/\(name)") } }
     }
 
-    /// Returns the folder in which the runtime finds all of them.
+    /// Creates the links and returns the directory for the runtime to search. If linking fails, that is the
+    /// distribution's directory.
     package func gather(_ logger: Logger) -> String {
         do {
             try link()
@@ -45,7 +46,7 @@ package struct NetworkPlugins: Sendable {
         }
     }
 
-    /// A link of an earlier start whose program has moved.
+    /// Whether `place` is a dangling symbolic link into one of the distribution's directories.
     private func isAbandoned(_ place: String) -> Bool {
         guard !Files.exists(place), let target = Files.readLink(place) else { return false }
         return sources.contains { target.hasPrefix("\($0)/") }

@@ -17,8 +17,8 @@ package struct OwnedProcess: Sendable {
         return pid
     }
 
-    /// Whether it runs, was started with this command, and from the file that the command names now: an upgrade puts
-    /// another file there.
+    /// Whether the process is running with exactly this command line and the current binary. After an upgrade the path
+    /// refers to a different file, so the result is false.
     package func runs(_ command: [String]) -> Bool {
         guard let pid, let path = command.first, let wanted = Files.status(path),
             let program = Files.status("/proc/\(pid)/exe")

@@ -1,5 +1,5 @@
-// Releases memory that only the startup needed: pages of code and tables that were read in the first seconds. They are
-// clean file-backed pages, which the kernel reloads on demand. Pages that were ever written are left alone.
+// Reduces resident memory by dropping pages of code and tables, many of which only the startup needed. Only clean
+// file-backed pages are dropped, which the kernel reloads on demand.
 import CLinux
 import Glibc
 
@@ -14,8 +14,8 @@ package enum ProcessMemory {
     /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.
     private static let trimmedHeapBytesMax = 256 << 20
 
-    /// Releases periodically, for the life of the process. The heap is trimmed when this returns `freeBytesMin` at
-    /// least.
+    /// Starts a task that periodically drops clean pages and trims the heap. The heap is trimmed only if it has at
+    /// least `freeBytesMin` of free memory.
     package static func keepSmall(freeBytesMin: Int) {
         Task.detached(priority: .background) {
             var pause = firstAfter
@@ -39,7 +39,7 @@ package enum ProcessMemory {
 
 /// Reads `/proc/PID/smaps`. No I/O.
 package enum MemoryMap {
-    /// Read-only mappings of files in which this process has changed no page. (Relocated tables have changed pages.)
+    /// Returns the read-only file mappings that have no modified pages. Relocated tables are read-only but modified.
     package static func cleanFileRanges(_ smaps: String) -> [Range<UInt>] {
         var found: [Range<UInt>] = []
         var candidate: Range<UInt>?

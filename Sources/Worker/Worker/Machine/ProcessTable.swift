@@ -15,7 +15,7 @@ package struct ProcessTable: Sendable {
         }
     }
 
-    /// Arguments beyond this length are of no interest here.
+    /// Command lines are truncated to this length.
     private static let argumentBytesMax = 16_384
 
     package var entries: [Entry]
@@ -35,14 +35,15 @@ package struct ProcessTable: Sendable {
             })
     }
 
-    /// The parent in `/proc/PID/stat`. The program's name before it may contain blanks and brackets.
+    /// Extracts the parent's ID from `/proc/PID/stat`. It starts at the last `)`, because the program's name may
+    /// contain spaces and parentheses.
     package static func parent(_ stat: String) -> pid_t? {
         guard let end = stat.lastIndex(of: ")") else { return nil }
         let fields = stat[stat.index(after: end)...].split(separator: " ")
         return fields.count > 1 ? pid_t(fields[1]) : nil
     }
 
-    /// The processes between containerd and its containers: one for each pod.
+    /// Returns the shim processes, one per pod, of the containerd that listens on `socket`.
     package func shims(ofRuntimeAt socket: String) -> [pid_t] {
         entries.filter { entry in
             guard entry.arguments.first?.contains("containerd-shim") == true,

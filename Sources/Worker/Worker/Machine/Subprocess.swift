@@ -1,5 +1,5 @@
-// Runs other programs (ip, ctr, containerd) with posix_spawn. Output is bounded; a program that hangs is killed after
-// its time. It never goes through a shell: arguments are passed as they are.
+// Runs other programs (ip, ctr, containerd) with posix_spawn. Their output is limited in size, and a program that
+// exceeds its timeout is killed. No shell is involved, so arguments are passed unchanged.
 import CLinux
 import Glibc
 import System
@@ -42,7 +42,7 @@ package enum Subprocess {
         return result.output
     }
 
-    /// Runs a program to its end whatever its exit status.
+    /// Runs a program to completion and returns its status and output. A non-zero status is not an error.
     package static func attempt(
         _ arguments: [String], environment: [String: String]? = nil, timeoutSeconds: Int = 120
     ) throws(SubprocessError) -> SubprocessResult {
@@ -67,8 +67,8 @@ package enum Subprocess {
         return SubprocessResult(status: wait(for: child), output: output)
     }
 
-    /// Runs a program that reads `input` and whose two streams are kept apart. Its environment is this process's own
-    /// with `variables` added.
+    /// Runs a program with `input` on stdin, and returns its stdout and stderr separately. The program inherits this
+    /// process's environment plus `variables`.
     package static func converse(
         _ arguments: [String], input: [UInt8], variables: [String: String], timeoutSeconds: Int
     ) throws -> (status: Int32, output: [UInt8], errors: String) {
@@ -118,8 +118,8 @@ package enum Subprocess {
         return found
     }
 
-    /// Starts a program in its own session, so that it outlives this process; output goes to the end of `log`, or to
-    /// this process's errors. The program gets copies of the descriptors `kept` as its numbers from `firstKept` on.
+    /// Starts a program in its own session, so that it outlives this process. Its output is appended to `log`, or goes
+    /// to this process's stderr. It inherits the descriptors `kept`, renumbered from `firstKept` upwards.
     package static func launch(
         _ arguments: [String], environment: [String: String]? = nil, log: String?, keeping kept: [Int32] = []
     ) throws(SubprocessError) -> pid_t {
@@ -132,10 +132,10 @@ package enum Subprocess {
         return try spawn(arguments, environment: environment, output: output, kept: kept, newSession: true)
     }
 
-    /// The first descriptor behind a program's input, output and errors.
+    /// The first descriptor number after stdin, stdout and stderr.
     static let firstKept: Int32 = 3
 
-    /// The exit status of a child: waits for its end.
+    /// Waits for a child to exit. Returns its exit status, or 128 plus the signal that killed it.
     package static func wait(for child: pid_t) -> Int32 {
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0 && errno == EINTR {}
@@ -149,7 +149,7 @@ package enum Subprocess {
         return found == child || (found < 0 && errno == ECHILD)
     }
 
-    /// The first directory of PATH (and the sbin ones) that holds the program.
+    /// Returns the program's path, searching PATH and then the standard bin and sbin directories.
     package static func find(_ program: String) -> String? {
         let path = getenv("PATH").map { String(cString: $0) } ?? ""
         let folders =
@@ -161,7 +161,8 @@ package enum Subprocess {
         _ arguments: [String], environment: [String: String]?, input: Int32? = nil, output: Int32,
         errors: Int32? = nil, kept: [Int32] = [], newSession: Bool
     ) throws(SubprocessError) -> pid_t {
-        // Behind the numbers that the program gives them, so that none is overwritten before it is copied.
+        // First duplicate the descriptors above their target numbers, so that no `dup2` overwrites one that is still
+        // needed.
         let copies = kept.map { fcntl($0, F_DUPFD_CLOEXEC, firstKept + Int32(kept.count)) }
         defer { for copy in copies where copy >= 0 { close(copy) } }
         var actions = posix_spawn_file_actions_t()
@@ -175,7 +176,8 @@ package enum Subprocess {
         posix_spawn_file_actions_adddup2(&actions, output, 1)
         posix_spawn_file_actions_adddup2(&actions, errors ?? output, 2)
         for (copy, number) in zip(copies, firstKept...) { posix_spawn_file_actions_adddup2(&actions, copy, number) }
-        // A program that outlives this one must not keep its other sockets: the next one could not listen.
+        // Close all other descriptors in the child. An inherited socket would keep the next worker from listening on
+        // its port.
         guard !copies.contains(-1), tern_spawn_close_from(&actions, firstKept + Int32(kept.count)) == 0 else {
             throw .notStarted(program: arguments[0], errno: errno)
         }
@@ -209,7 +211,7 @@ package enum Subprocess {
         return child
     }
 
-    /// Everything until end of file, or nil when the deadline (monotonic milliseconds) passes first.
+    /// Reads until end of file. Returns nil if the deadline, in monotonic milliseconds, passes first.
     private static func readAll(_ descriptor: Int32, until deadline: Int) -> String? {
         readBytes(descriptor, until: deadline).map { String(decoding: $0, as: UTF8.self) }
     }

@@ -3,7 +3,7 @@
 import API
 
 enum KubeletFields {
-    /// The raw value is how messages name the type.
+    /// The type of a field's value. The raw value describes it in error messages.
     enum ValueType: String, Sendable {
         case text = "a text"
         case number = "a whole number"
@@ -14,7 +14,7 @@ enum KubeletFields {
 
         func admits(_ value: JSON) -> Bool {
             switch (self, value) {
-            // YAML reads an amount such as 1000 as a number.
+            // Accept numbers as text, because YAML parses a quantity such as 1000 as a number.
             case (.text, .string), (.text, .int), (.text, .double), (.bool, .bool), (.list, .array), (.map, .object):
                 true
             case (.number, let value): value.int != nil
@@ -25,11 +25,11 @@ enum KubeletFields {
     }
 
     enum Meaning: Sendable {
-        /// The value becomes this flag's.
+        /// The field is translated to this flag.
         case flag(String)
-        /// A worker always works as with one of these values.
+        /// The behaviour is fixed, and matches one of these values. Any other value is reported as having no effect.
         case always([JSON])
-        /// No counterpart.
+        /// Tern does not support the field.
         case none
     }
 
@@ -52,7 +52,8 @@ enum KubeletFields {
         return all
     }()
 
-    /// The values that upstream takes for an absent field: nothing, zero, or a group of such values.
+    /// Whether a value equals Kubernetes' zero value for an absent field: null, false, zero, empty, or a collection of
+    /// such values.
     static func isUnset(_ value: JSON) -> Bool {
         switch value {
         case .null, .bool(false), .int(0), .string(""), .string("0"), .string("0s"): true

@@ -5,7 +5,7 @@ import API
 import NodeHost
 
 package struct KubeletFile: Sendable {
-    /// The result of one field of the file.
+    /// The flag to which one field of the file is translated.
     package struct Setting: Sendable, Hashable {
         package var field: String
         /// The flag's name, without dashes.
@@ -17,7 +17,7 @@ package struct KubeletFile: Sendable {
     }
 
     package private(set) var settings: [Setting] = []
-    /// Fields that have no effect.
+    /// The fields that are set in the file but that Tern ignores.
     package private(set) var withoutEffect: [String] = []
 
     package init(_ tree: JSON) throws(WorkerError) {
@@ -37,7 +37,7 @@ package struct KubeletFile: Sendable {
             {
                 try read(member.value, below: field + ".")
             } else if !member.value.isNull {
-                // A misspelt name, or a field of a later release.
+                // The field is unknown: misspelt, or from a later Kubernetes release.
                 withoutEffect.append(field)
             }
         }

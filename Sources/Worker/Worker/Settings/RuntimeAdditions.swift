@@ -5,9 +5,9 @@
 package struct RuntimeAdditions: Sendable {
     private static let bytesMax = 1 << 20
     private static let filesMax = 100
-    /// The facts that the worker must know of its containerd.
+    /// The top-level keys that drop-in files cannot override, because the worker depends on their values.
     private static let own: Set<String> = ["version", "root", "state", "imports", "grpc", "ttrpc"]
-    /// The table of the CRI settings as containerd 2 names it, and the earlier name that replaces it.
+    /// The name of the CRI table in containerd 2, and the older name to which it is translated.
     private static let renamed = (
         ["plugins", "io.containerd.cri.v1.runtime"], ["plugins", "io.containerd.grpc.v1.cri"]
     )

@@ -34,7 +34,7 @@ package struct TOMLTables: Sendable {
         }
     }
 
-    /// Takes over the other file's values; they win. A table replaces a value of its name, and the other way round.
+    /// Merges `other` into these values; on a conflict `other` wins, even if one side is a table and the other a value.
     package mutating func merge(_ other: TOMLTables) {
         let tables = Set(other.values.keys.flatMap { name in (1..<name.count).map { Array(name.prefix($0)) } })
         values = values.filter { name, _ in
@@ -43,10 +43,10 @@ package struct TOMLTables: Sendable {
         values.merge(other.values) { $1 }
     }
 
-    /// Keeps the values that `isKept` wants.
+    /// Keeps only the values for whose path `isKept` returns true.
     package mutating func filter(_ isKept: ([String]) -> Bool) { values = values.filter { isKept($0.key) } }
 
-    /// Gives tables another name.
+    /// Renames the table `old`, together with its subtables.
     package mutating func rename(_ old: [String], to new: [String]) {
         values = Dictionary(
             values.map { name, value in
@@ -73,7 +73,7 @@ package struct TOMLTables: Sendable {
 
 /// Reads names and values one after the other.
 private struct TOMLReader {
-    /// The values that begin with a letter.
+    /// The only unquoted values that may begin with a letter.
     private static let words: Set<String> = ["true", "false", "inf", "nan"]
     private let bytes: [UInt8]
     private var at = 0
@@ -162,7 +162,7 @@ private struct TOMLReader {
         return text
     }
 
-    /// A text with its quotes, of which there may be three on each side.
+    /// Reads a string including its quotes, which may be single or triple.
     private mutating func text(_ quote: UInt8) throws(TOMLError) -> ArraySlice<UInt8> {
         let start = at
         let isLong = bytes[at...].starts(with: [quote, quote, quote])
