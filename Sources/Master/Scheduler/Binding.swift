@@ -3,7 +3,7 @@
 
 import API
 
-/// Carries out one decision.
+/// Makes the API writes that carry out one scheduling decision.
 struct Binding: Sendable {
     enum Outcome: Sendable {
         case done
@@ -48,6 +48,7 @@ struct Binding: Sendable {
         if pod.lastMessage != message { await mark(message, reason: "SchedulerError") }
     }
 
+    /// Reports that the pod is unschedulable, and deletes the victims if there is a preemption.
     func refuse(_ message: String, _ preemption: Preemption?) async {
         recordEvent(warning: true, "FailedScheduling", message)
         if preemption != nil || pod.lastMessage != message { await mark(message, nominated: preemption?.node) }
@@ -63,6 +64,7 @@ struct Binding: Sendable {
         }
     }
 
+    /// Sets the pod's condition `PodScheduled=False` and, with `nominated`, its `nominatedNodeName`.
     private func mark(_ message: String, nominated: String? = nil, reason: String = "Unschedulable") async {
         let condition: JSON = [
             "type": "PodScheduled", "status": "False", "lastProbeTime": .null,

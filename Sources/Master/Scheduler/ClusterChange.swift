@@ -6,19 +6,21 @@ import API
 
 /// A change that may let a refused pod fit: free resources, or pods that its affinity requires.
 enum ClusterChange {
-    /// A node came (`old` is nil) or changed.
+    /// A node was added (`old` is nil) or changed.
     case node(old: SchedulingNode?, new: SchedulingNode)
     case nodeGone
-    /// A pod left a node, or this label of it is no longer true.
+    /// A pod left a node, or changed in a way that may unblock other pods: new labels, deletion or smaller requests.
+    /// The value is the pod before the change.
     case podGone(SchedulingPod, from: NodeState)
-    /// A pod came to a node, or has new labels.
+    /// A pod was bound to a node, or its labels changed.
     case podCame(SchedulingPod)
     case namespaceLabels
-    /// A claim, a volume or a storage class.
+    /// A PersistentVolumeClaim, PersistentVolume, StorageClass or CSI object changed.
     case storage
-    /// A change of devices, their classes or one claim. Without a claim, devices may have become free for any pod.
+    /// The ResourceClaim with this key changed. With nil, devices may have become available to any pod.
     case devices(claim: String?)
 
+    /// Whether this change may make the unschedulable `pod` fit.
     func helps(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {
         switch self {
         case .node(let old, let new): return node(old, new, helps: pod)
@@ -36,15 +38,16 @@ enum ClusterChange {
     }
 
     private func node(_ old: SchedulingNode?, _ new: SchedulingNode, helps pod: SchedulingPod) -> Bool {
-        // Labels of nodes define topology domains, also for pods on other nodes.
+        // Node labels define topology domains, so a label change on one node can make the pod fit on another node.
         if pod.constraints?.hasDomains == true && old?.labels != new.labels { return true }
         guard new.admits(pod) else { return false }
-        // Labels decide which nodes reach a device.
+        // Node labels decide which nodes can access a device.
         if !pod.deviceClaims.isEmpty && old?.labels != new.labels { return true }
         guard let old, old.admits(pod) else { return true }
         return new.allocatable.offersMore(than: old.allocatable, for: pod.requests)
     }
 
+    /// Whether the removal of `other` from `node` may make `pod` fit.
     private func end(
         of other: SchedulingPod, on node: NodeState, helps pod: SchedulingPod,
         _ namespaceLabels: [String: [String: String]]
@@ -59,7 +62,7 @@ enum ClusterChange {
 }
 
 extension SchedulingNode {
-    /// Whether an empty node like this would take the pod.
+    /// Whether the pod would fit this node if no other pods ran on it.
     func admits(_ pod: SchedulingPod) -> Bool {
         guard !unschedulable || pod.tolerates(Cycle.cordon),
             taints.allSatisfy({ $0.effect == "PreferNoSchedule" || pod.tolerates($0) }),
@@ -73,7 +76,7 @@ extension SchedulingNode {
 }
 
 extension NodeState {
-    /// Whether the free resources allow one more pod.
+    /// Whether the node has enough free resources for `pod`.
     func hasRoom(for pod: SchedulingPod) -> Bool {
         func fits(_ need: Int64, _ used: Int64, _ room: Int64) -> Bool { need == 0 || need <= room &- used }
         let room = view.allocatable
@@ -88,7 +91,7 @@ extension NodeState {
 }
 
 extension Resources {
-    /// Whether there is more of something that is asked for.
+    /// Whether these resources exceed `old` in the number of pods or in any resource that `need` requests.
     func offersMore(than old: Resources, for need: Resources) -> Bool {
         pods > old.pods || (need.milliCPU > 0 && milliCPU > old.milliCPU) || (need.memory > 0 && memory > old.memory)
             || (need.ephemeralStorage > 0 && ephemeralStorage > old.ephemeralStorage)
@@ -100,7 +103,7 @@ extension Constraints {
     /// Whether any constraint depends on topology domains, which the labels of nodes define.
     var hasDomains: Bool { !affinity.isEmpty || !antiAffinity.isEmpty || spread.contains(where: \.isHard) }
 
-    /// A hard spread constraint counts this pod.
+    /// Whether a hard spread constraint of a pod in `namespace` selects `other`.
     func isSpread(by other: SchedulingPod, in namespace: String) -> Bool {
         other.namespace == namespace && spread.contains { $0.isHard && $0.selector.matches(other.labels) }
     }

@@ -6,24 +6,25 @@ package enum Decision: Sendable, Hashable {
     case bind(node: String)
     /// The pod fits no node. `message` goes into its condition and event.
     case refuse(message: String, preemption: Preemption?)
-    /// The pod cannot be decided about: something that it names is wrong.
+    /// Scheduling ended with an error, such as a device selector that does not compile. The pod is retried after its
+    /// back-off.
     case fail(message: String)
 }
 
-/// Where a pod fits.
+/// The result of filtering and scoring the nodes for a pod.
 enum Placement {
     case node(String)
-    /// Each slot with the reason.
+    /// No node fits. The list has the reason for each node, which is identified by its slot in the snapshot.
     case nowhere([(slot: Int, refusal: Refusal)])
-    /// The pod itself is at fault.
+    /// Filtering ended with this error message.
     case failed(String)
 }
 
 package enum Decider {
-    /// Nodes beyond this many feasible ones are not scored.
+    /// Filtering stops once it has found this many feasible nodes.
     static let feasibleNodesMax = 200
 
-    /// Finds the best node for a pod, or the pods that would have to go.
+    /// Finds the best node for a pod. If no node fits, searches for pods to preempt.
     package static func decide(
         _ pod: SchedulingPod, _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
     ) -> Decision {
@@ -59,7 +60,8 @@ package enum Decider {
             }
         }
         if feasible.isEmpty {
-            // A node might still fit, so the pod is retried even without a change.
+            // The device search timed out on a node that might still fit. Report an error, so that the pod is retried
+            // after its back-off instead of waiting for a cluster change.
             if let late = refusals.first(where: \.refusal.isOutOfTime) {
                 return .failed("running \"DynamicResources\" filter plugin: \(late.refusal.reasons[0])")
             }

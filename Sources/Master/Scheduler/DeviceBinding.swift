@@ -4,14 +4,15 @@
 import API
 
 extension Binding {
-    /// The finalizer that keeps a claim as long as it has devices.
+    /// The finalizer that prevents the deletion of a claim while devices are allocated to it.
     static let deviceProtection = "resource.kubernetes.io/delete-protection"
     /// The time limit for preparing devices; Kubernetes' default.
     private static let devicesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
     private static let attemptsMax = 5
 
-    /// Reserves the claims for the pod, and returns nil on success. `learn` gets each claim as it was written.
+    /// Reserves the claims for the pod. Returns nil on success, and otherwise the outcome that ends the binding.
+    /// `learn` receives each updated claim, so that the scheduler's cache need not wait for the informer.
     func reserve(_ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void) async -> Outcome? {
         var slow: [ClaimedDevices] = []
         for claim in claims {
@@ -20,15 +21,15 @@ extension Binding {
                 learn(DeviceClaim(object))
                 if DeviceReadiness(object) != .ready { slow.append(claim) }
             case .refused(let problem, let isUnknown):
-                // Without a response the write may have succeeded, so its devices must not be given to other pods
-                // meanwhile.
+                // A write without a response may have succeeded. Read the claim's real state first, so that its devices
+                // are not given to other pods.
                 if isUnknown { await settle(claim, learn) }
                 await unreserve(claims, learn)
                 return fail(problem)
             }
         }
         guard let problem = await awaitConditions(slow) else { return nil }
-        // Another attempt finds other devices.
+        // Deallocate the devices too, so that the next attempt can choose other devices.
         await unreserve(claims, learn, takesDevices: true)
         return fail(problem)
     }
@@ -88,7 +89,7 @@ extension Binding {
         return try await client.updateStatus(.resourceClaims, namespace: pod.namespace, name: object.name, object)
     }
 
-    /// Polls until the outcome of a write is known.
+    /// Reads the claim after a write with an unknown outcome and passes it to `learn`. Transient errors are retried.
     private func settle(_ claim: ClaimedDevices, _ learn: (DeviceClaim) -> Void) async {
         var pause = Duration.milliseconds(10)
         while !Task.isCancelled {
@@ -122,7 +123,8 @@ extension Binding {
         return nil
     }
 
-    /// Rolls back a reservation, so that other pods may use the claims and, with `takesDevices`, their devices.
+    /// Removes the pod from the claims' `reservedFor`. With `takesDevices`, also deallocates each claim that no other
+    /// pod has reserved.
     func unreserve(
         _ claims: [ClaimedDevices], _ learn: (DeviceClaim) -> Void, takesDevices: Bool = false
     ) async {
@@ -155,7 +157,7 @@ extension Binding {
     }
 }
 
-/// Whether the drivers have prepared a claim's devices, where they asked for time.
+/// The state of the binding conditions of a claim's devices. Drivers set these conditions when a device is prepared.
 enum DeviceReadiness: Equatable {
     case ready
     case waiting

@@ -27,6 +27,7 @@ struct DeviceInformers: Sendable {
         slices.stop()
     }
 
+    /// Forwards the informers' changes to the scheduler. `feed` runs its argument with exclusive access to the core.
     func connect(
         now: @escaping @Sendable () -> Int64, _ feed: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
     ) {

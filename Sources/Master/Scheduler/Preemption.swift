@@ -26,7 +26,7 @@ package struct Preemption: Sendable, Hashable {
     }
 }
 
-/// The search for victims, for a pod that no node takes.
+/// The search for preemption victims for a pod that fits no node.
 package struct PreemptionSearch: Sendable {
     /// The search stops at this many candidate nodes, or at a tenth of all nodes if that is more.
     static let candidatesMin = 100
@@ -42,12 +42,12 @@ package struct PreemptionSearch: Sendable {
         self.cycle = cycle
         self.refusals = refusals
         hasVictims = snapshot.hasPods(below: cycle.pod.priority)
-        // Holding the nodes would force a copy at the snapshot's next change.
+        // Keep the slots only if they are needed: a second reference forces a copy when the snapshot next changes.
         slots = hasVictims ? snapshot.slots : []
         nominated = snapshot.node(cycle.pod.nominatedNodeName)
     }
 
-    /// Whether `run` needs time.
+    /// Whether `run` may have to search nodes for victims, which is too slow to do under the scheduler's lock.
     var isLong: Bool { hasVictims && cycle.pod.mayPreempt }
 
     package func run() -> Decision {
@@ -68,7 +68,8 @@ package struct PreemptionSearch: Sendable {
         return refuse(Decider.summary(why, nodes: refusals.count))
     }
 
-    /// The outcome of taking back devices, which is tried before a preemption.
+    /// The part of the failure message that reports on deallocating ResourceClaims, which kube-scheduler tries before
+    /// preemption.
     private var aboutClaims: String {
         guard let devices = cycle.devices else { return "no new claims to deallocate" }
         return devices.movable == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"

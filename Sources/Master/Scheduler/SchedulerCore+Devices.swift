@@ -26,7 +26,8 @@ extension SchedulerCore {
         if snapshot.devices.set(slice: name, slice) { wake(.devices(claim: nil), now: now) }
     }
 
-    /// The claims of a decision are written, or will not be: from now on they count as the API server shows them.
+    /// Releases the devices that were held for a pod, once its claims have been written or the writes have failed. From
+    /// then on, only the claims' stored allocations count.
     package mutating func releaseDevices(of pod: SchedulingPod, now: Int64) {
         if snapshot.devices.release(podUID: pod.uid) { wake(.devices(claim: nil), now: now) }
     }

@@ -16,15 +16,15 @@ extension SchedulerCore {
         change(\.classes, name, found, now)
     }
 
-    /// The limits of drivers on a node.
+    /// Records the attachment limits from a node's CSINode; nil removes them.
     package mutating func apply(limits node: String, _ limits: AttachLimits?, now: Int64) {
         change(\.limits, node, limits, now)
     }
 
-    /// The room that a driver has for volumes.
+    /// Records a CSIStorageCapacity; nil removes it.
     package mutating func apply(room key: String, _ room: VolumeRoom?, now: Int64) { change(\.rooms, key, room, now) }
 
-    /// Whether a driver says how much room it has.
+    /// Records a CSIDriver's `spec.storageCapacity`; nil removes the driver.
     package mutating func apply(driver name: String, tellsRoom: Bool?, now: Int64) {
         change(\.drivers, name, tellsRoom, now)
     }

@@ -8,17 +8,18 @@ import API
 package struct Attempt: Sendable {
     package var pod: SchedulingPod
     package var decision: Decision
-    /// The pod may preempt others; `search(for:)` finds the victims.
+    /// Whether the caller must still call `search(for:)` to find preemption victims. `decision` is then only a
+    /// placeholder.
     package var maySearch = false
-    /// Claims whose volumes are chosen with the node.
+    /// The keys of the unbound PersistentVolumeClaims that wait for the pod's node.
     package var openClaims: [String] = []
     /// ResourceClaims to reserve for the pod.
     package var devices: [ClaimedDevices] = []
-    /// A claim whose devices no node can use: it gives them back.
+    /// A ResourceClaim to deallocate, because the pod fits no node with the claim's current devices.
     package var movable: ClaimedDevices?
 }
 
-/// Snapshot, queue and assumptions.
+/// The scheduler's state: the cluster snapshot, the queue and the assumed pods.
 package struct SchedulerCore: Sendable {
     package let name: String
     package internal(set) var snapshot = Snapshot()
@@ -27,7 +28,7 @@ package struct SchedulerCore: Sendable {
     private var waiting: [String: SchedulingPod] = [:]
     /// The uids of the pods that were assigned a node but are not yet seen as bound, by key.
     private var assumed: [String: String] = [:]
-    /// Nodes on which room is made for a waiting pod, by its key.
+    /// The nominated node of each waiting pod that has one, by pod key.
     private var nominations: [String: String] = [:]
 
     package init(name: String = "default-scheduler") { self.name = name }
@@ -48,7 +49,7 @@ package struct SchedulerCore: Sendable {
         wake(.namespaceLabels, now: now)
     }
 
-    /// A pod was added or changed.
+    /// Records a pod that was added or changed.
     package mutating func apply(pod: SchedulingPod, now: Int64) {
         if pod.occupies { return placed(pod, now: now) }
         guard pod.waits(for: name) else { return removePod(pod.key, now: now) }
@@ -139,7 +140,7 @@ package struct SchedulerCore: Sendable {
         return displaced
     }
 
-    /// The binding was refused or its outcome is not known: the pod is tried again.
+    /// Requeues the pod with a back-off after its binding failed or had an unknown outcome.
     package mutating func bindingFailed(_ pod: SchedulingPod, now: Int64) {
         guard assumed[pod.key] == pod.uid else { return }
         assumed[pod.key] = nil
@@ -147,7 +148,7 @@ package struct SchedulerCore: Sendable {
         queue.failed(pod.key, now: now)
     }
 
-    /// The pod no longer exists: it is dropped until the informer reports it again.
+    /// Drops a pod whose binding failed because the pod no longer exists.
     package mutating func podIsGone(_ pod: SchedulingPod, now: Int64) {
         guard assumed[pod.key] == pod.uid else { return }
         removePod(pod.key, now: now)
@@ -162,7 +163,7 @@ package struct SchedulerCore: Sendable {
         queue.reset()
     }
 
-    /// When `next` may return a decision again.
+    /// The time at which `next` may return a decision again; nil if only a cluster change can cause one.
     package mutating func deadline() -> Int64? { queue.deadline() }
 }
 
@@ -174,6 +175,7 @@ extension SchedulerCore {
         wake(.podGone(pod, from: snapshot.slots[slot]), now: now)
     }
 
+    /// Records a pod that is bound to a node, and requeues the pods that this may help.
     private mutating func placed(_ pod: SchedulingPod, now: Int64) {
         let isNew = waiting.removeValue(forKey: pod.key) != nil
         assumed[pod.key] = nil
@@ -184,13 +186,15 @@ extension SchedulerCore {
         let isRelabelled = before?.labels != pod.labels
         if isNew || isRelabelled { wake(.podCame(pod), now: now) }
         guard let before, let node = snapshot.node(pod.nodeName) else { return }
-        // A pod that ends no longer counts for spreading; one that was resized leaves room.
+        // Three changes may unblock other pods: new labels, deletion (a terminating pod does not count for spreading)
+        // and smaller requests.
         let frees =
             isRelabelled || before.isBeingDeleted != pod.isBeingDeleted
             || before.requests.offersMore(than: pod.requests, for: before.requests)
         if frees { wake(.podGone(before, from: node), now: now) }
     }
 
+    /// Requeues the unschedulable pods that the change may help.
     mutating func wake(_ change: ClusterChange, now: Int64) {
         let labels = snapshot.namespaceLabels
         let waiting = waiting
@@ -212,7 +216,7 @@ extension SchedulerCore {
         if let node = nominations.removeValue(forKey: key) { snapshot.withdraw(key, from: node) }
     }
 
-    /// A node came back for which pods were nominated.
+    /// Restores the nominations for a node that has just been added to the snapshot.
     private mutating func renominate(on node: String) {
         for (key, name) in nominations where name == node {
             if let pod = waiting[key] { snapshot.nominate(pod, for: node) }

@@ -29,10 +29,13 @@ package final class SchedulerLoop: Sendable {
     private struct State {
         var core: SchedulerCore
         var random = SystemRandomNumberGenerator()
+        /// The client for writes; nil unless this master leads and its caches are up to date.
         var client: (any ObjectClient)?
-        /// Raised with every change of leadership: results of an earlier term are ignored.
+        /// A local counter that increases with every change of leadership. Results from an earlier value are ignored.
         var term = 0
+        /// The number of decisions whose API writes are in progress.
         var writes = 0
+        /// The time of the next scheduled wake-up; `Int64.max` if there is none.
         var timer: Int64 = Int64.max
         var task: Task<Void, Never>?
         var waits = WaitingTimes()
@@ -49,7 +52,7 @@ package final class SchedulerLoop: Sendable {
     /// Serializes preemption searches, so that each sees the result of the previous one.
     private let searches = Turnstile()
 
-    /// `client` reads for the caches; it carries no fence and is never written through.
+    /// `client` is used only to fill the caches. Writes use the client that is passed to `activate`.
     package init(client: any ObjectClient, options: SchedulerOptions) {
         self.options = options
         pods = Informer(client, InformerScope(.pods)) { SchedulingPod($0) }
@@ -83,7 +86,8 @@ package final class SchedulerLoop: Sendable {
         devices.stop()
     }
 
-    /// This master leads: binds through `client`, which carries the fence of this term. Returns at once.
+    /// Starts scheduling in the background when this master becomes the leader. Bindings are written through `client`,
+    /// whose writes are valid only in the current Raft term.
     package func activate(client: any ObjectClient) {
         let lease = LeaderLease(name: "kube-scheduler", holder: options.identity, now: options.now)
         state.withLock { state in
@@ -97,7 +101,7 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
-    /// This master no longer leads: assumptions are void.
+    /// Stops scheduling and drops the assumed pods when this master loses leadership.
     package func deactivate() {
         state.withLock { state in
             state.task?.cancel()
@@ -275,7 +279,8 @@ extension SchedulerLoop {
         options.measure(.attempt(result, .now - start))
     }
 
-    /// Binding volumes and devices may take minutes, so other pods are scheduled meanwhile.
+    /// Reserves the pod's devices, binds its volumes and then binds the pod. The first two steps may take minutes, so
+    /// they do not count against `writesMax`.
     private func prepareAndBind(
         _ attempt: Attempt, to node: String, _ client: any ObjectClient, _ term: Int
     ) async -> Binding.Outcome {
@@ -298,7 +303,7 @@ extension SchedulerLoop {
         return outcome
     }
 
-    /// Takes a claim as the API server answered it, before the cache shows it.
+    /// Records a claim from an API response, without waiting for the informer to report it.
     private func learn(_ claim: DeviceClaim, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
@@ -309,7 +314,7 @@ extension SchedulerLoop {
 }
 
 extension InformerChange {
-    /// The present object; nil after a deletion.
+    /// The object after the change; nil after a deletion.
     var value: Value? {
         switch self {
         case .added(_, let value), .updated(_, _, let value): value

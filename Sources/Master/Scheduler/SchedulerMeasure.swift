@@ -9,7 +9,7 @@ package enum SchedulerMeasure: Sendable {
     case attempt(Result, Duration)
     /// A pod was scheduled: its total waiting time and its number of attempts.
     case scheduled(after: Duration, attempts: Int)
-    /// Claims for volumes were bound.
+    /// The time spent waiting for a pod's PersistentVolumeClaims to be bound.
     case volumes(Duration)
 }
 

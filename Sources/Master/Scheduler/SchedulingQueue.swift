@@ -6,14 +6,16 @@
 package struct SchedulingQueue: Sendable {
     package static let backoffMillisecondsMin: Int64 = 1_000
     package static let backoffMillisecondsMax: Int64 = 10_000
-    /// A refused pod is tried again after this even when nothing changed.
+    /// An unschedulable pod is retried after this time even if nothing has changed.
     package static let unschedulableMillisecondsMax: Int64 = 300_000
 
+    /// The state of a pod in the queue.
     private enum Place: Sendable {
         case ready
         /// Returned by `next`; the outcome is not reported yet.
         case decided
         case backoff
+        /// The pod is unschedulable and waits for a cluster change.
         case refused
     }
 
@@ -23,10 +25,11 @@ package struct SchedulingQueue: Sendable {
         var attempts: Int
         var lastAttempt: Int64
         var place: Place
-        /// When a resting pod is ready again.
+        /// The time at which a pod in back-off or an unschedulable pod becomes ready again.
         var due: Int64
     }
 
+    /// An element of the heap of ready pods, which is ordered by priority and then by arrival.
     private struct Turn: Sendable {
         var priority: Int64
         var serial: UInt64
@@ -47,16 +50,17 @@ package struct SchedulingQueue: Sendable {
 
     private var entries: [String: Entry] = [:]
     private var turns: [Turn] = []
-    /// The times at which resting pods are due. Outdated entries are dropped when they are reached.
+    /// A heap of the times at which waiting pods become ready. Outdated entries are dropped when they reach the top.
     private var alarms: [Alarm] = []
     private var refusedKeys: Set<String> = []
+    /// Increases whenever a pod becomes ready. A heap element is outdated if its serial differs from its pod's entry.
     private var serial: UInt64 = 0
 
     package init() {}
 
     package var count: Int { entries.count }
 
-    /// Adds a pod that may be tried at once; one that waits already keeps its place unless `again` says that it
+    /// Adds a pod as ready. A pod that is already queued keeps its state, unless `again` is set or its priority has
     /// changed.
     package mutating func add(_ key: String, priority: Int64, again: Bool = false) {
         if let entry = entries[key] {
@@ -110,7 +114,7 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
-    /// Puts back everything that was in flight, at the loss of leadership.
+    /// Makes every pod ready and clears its back-off. Called when leadership changes.
     package mutating func reset() {
         for (key, entry) in entries.sorted(by: { $0.value.serial < $1.value.serial }) {
             makeReady(key, 0, 0, entry.priority)

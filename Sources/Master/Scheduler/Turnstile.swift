@@ -10,6 +10,7 @@ final class Turnstile: Sendable {
     }
     private let state = Mutex(State())
 
+    /// Waits for the lock, runs `body` and releases the lock.
     func pass<Value: Sendable>(_ body: () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
             let isFree = state.withLock { state in

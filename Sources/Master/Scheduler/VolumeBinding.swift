@@ -8,7 +8,8 @@ extension Binding {
     private static let volumesWithin = Duration.seconds(600)
     private static let pauseMax = Duration.milliseconds(500)
 
-    /// Selects the node for the claims and waits until they are bound. Returns nil on success.
+    /// Annotates the claims with the selected node and waits until they are bound. Returns nil on success, and
+    /// otherwise the outcome that ends the binding.
     func prepare(_ claims: [String], on node: String) async -> Outcome? {
         for key in claims { if let outcome = await select(key, node) { return outcome } }
         let end = ContinuousClock.now + Self.volumesWithin

@@ -55,7 +55,8 @@ struct AllocationResult {
         return "\(a.prefix(8))-\(a.dropFirst(8).prefix(4))-\(a.suffix(4))-\(b.prefix(4))-\(b.suffix(12))"
     }
 
-    /// Each class's configuration once, then the claim's own as far as it concerns requests that were served.
+    /// Builds the allocation's `config` list: each class's configuration once, then those entries of the claim's
+    /// configuration that apply to an allocated request.
     private static func configurations(
         _ claim: DeviceClaim, _ choices: [DeviceChoice], _ classes: [String: SchedulingDeviceClass]
     ) -> [JSON] {
@@ -84,8 +85,8 @@ struct AllocationResult {
         return fromClasses + fromClaim
     }
 
-    /// The node selector of an allocation: the node itself if a device belongs to it, or else the requirements of all
-    /// devices' pools. Nil selects every node.
+    /// Builds the allocation's node selector. It selects only `node` if any device is local or bound to that node;
+    /// otherwise it combines the node selectors of all devices. Nil selects every node.
     private static func nodes(_ choices: [DeviceChoice], _ node: String) -> JSON? {
         var labels: [JSON] = []
         var fields: [JSON] = []

@@ -12,13 +12,15 @@ package struct DeviceBook: Sendable {
     /// Pools to rebuild before the next decision. Rebuilding is deferred because slices arrive in bursts.
     private var stale: Set<PoolID> = []
     private var pools: [PoolID: DevicePool] = [:]
-    /// Pools whose slices all belong to one node.
+    /// The pools that have slices local to a node, by node name.
     private var local: [String: Set<PoolID>] = [:]
+    /// The pools that are not only node-local, and are therefore tried for every node.
     private var shared: Set<PoolID> = []
     /// The number of claims that use each device exclusively.
     private var users: [DeviceID: Int] = [:]
-    /// The capacity that claims take of a device that they share.
+    /// The consumed capacity of each shared device, by capacity name.
     private var amounts: [DeviceID: [String: Quantity]] = [:]
+    /// The number of allocations that have a share of each device.
     private var sharers: [DeviceID: Int] = [:]
     /// The allocations that are decided but not written yet, by claim key.
     private var held: [String: Held] = [:]
@@ -31,11 +33,12 @@ package struct DeviceBook: Sendable {
 
     package init() {}
 
+    /// Whether the device is allocated exclusively.
     func isTaken(_ id: DeviceID) -> Bool { users[id] != nil }
     func isShared(_ id: DeviceID) -> Bool { sharers[id] != nil }
     func isUsed(_ id: DeviceID) -> Bool { users[id] != nil || sharers[id] != nil }
     func amounts(_ id: DeviceID) -> [String: Quantity] { amounts[id] ?? [:] }
-    /// A decision about this claim is being written.
+    /// Whether an allocation for this claim has been decided but not yet written.
     func isHeld(_ claim: String) -> Bool { held[claim] != nil }
 
     /// The pools that can have devices for a node, in the order in which they are tried.
@@ -48,8 +51,8 @@ package struct DeviceBook: Sendable {
 
 // Claims.
 extension DeviceBook {
-    /// Takes a claim's new state; false when a newer one is known. The scheduler's own writes arrive before the cache
-    /// shows them.
+    /// Stores a claim's new state. Returns false and changes nothing if a newer revision is known, which happens
+    /// because the responses to the scheduler's own writes can arrive before the informer's events.
     mutating func set(_ claim: DeviceClaim) -> Bool {
         let old = claims[claim.key]
         if let old, old.revision > claim.revision { return false }
@@ -60,7 +63,8 @@ extension DeviceBook {
         return true
     }
 
-    /// The claim as it was last known; nil when another one has its name by now.
+    /// Removes a claim and returns its last known state. Returns nil if the claim is unknown or has been replaced by
+    /// one with another UID.
     mutating func remove(_ key: String, uid: String) -> DeviceClaim? {
         guard let old = claims[key], old.uid == uid else { return nil }
         claims[key] = nil
@@ -126,7 +130,7 @@ extension DeviceBook {
         return true
     }
 
-    /// Brings the pools up to date.
+    /// Rebuilds the pools whose slices have changed.
     mutating func settle() {
         for id in stale { rebuild(id) }
         stale = []

@@ -3,7 +3,7 @@
 
 import API
 
-/// One capacity of a device.
+/// One entry of a device's `capacity`, with its request policy.
 struct DeviceCapacity: Sendable {
     var value: Quantity
     /// The amount for a claim that specifies none; nil for the whole capacity.
@@ -28,7 +28,7 @@ struct DeviceCapacity: Sendable {
         }
     }
 
-    /// Quantities by name.
+    /// Parses a map from capacity names to quantities.
     static func amounts(_ tree: JSON?) -> [String: Quantity] {
         let pairs = (tree?.object?.members ?? []).compactMap { member in
             Quantity(member.value).map { (member.key, $0) }
@@ -36,7 +36,8 @@ struct DeviceCapacity: Sendable {
         return Dictionary(pairs, uniquingKeysWith: { $1 })
     }
 
-    /// The amount that a request takes, rounded up to an allowed one; nil when the policy allows none.
+    /// Returns the amount that a request consumes, rounded up as the request policy demands. Returns nil if the policy
+    /// forbids the amount.
     func taken(by request: Quantity?) -> Quantity? {
         let amount = request.map(rounded) ?? fallback ?? value
         return amount == fallback || isAllowed(amount) ? amount : nil

@@ -13,7 +13,7 @@ package struct DeviceID: Sendable, Hashable {
 
 /// A pod's entry in `resourceClaims`.
 package struct PodDeviceClaim: Sendable, Hashable {
-    /// `namespace/name`; nil as long as the claim is not made from its template.
+    /// The claim's `namespace/name`; nil until the claim has been created from its template.
     package var key: String?
     /// Whether the claim was created for the pod and is deleted with it.
     package var isOwn: Bool
@@ -28,7 +28,7 @@ package struct PodDeviceClaim: Sendable, Hashable {
             guard let status = made.first(where: { $0["name"] == entry["name"] }) else {
                 return PodDeviceClaim(key: nil, isOwn: true)
             }
-            // An entry without a name says that no claim is needed.
+            // A status entry without `resourceClaimName` means that no claim is needed.
             return status["resourceClaimName"]?.string.map {
                 PodDeviceClaim(key: "\(tree.namespace)/\($0)", isOwn: true)
             }
@@ -36,7 +36,7 @@ package struct PodDeviceClaim: Sendable, Hashable {
     }
 }
 
-/// One way to serve a request: devices of a class that match every selector.
+/// A request's `exactly`, or one subrequest of its `firstAvailable`: devices of a class that match every selector.
 struct DeviceWish: Sendable {
     /// `request`, or `request/alternative`.
     var name: String
@@ -63,7 +63,7 @@ struct DeviceWish: Sendable {
     }
 }
 
-/// A request of a claim: the first alternative that can be served counts.
+/// A device request of a claim. The first alternative that can be satisfied is allocated.
 struct DeviceRequest: Sendable {
     var name: String
     var alternatives: [DeviceWish]
@@ -82,7 +82,8 @@ struct DeviceRequest: Sendable {
     }
 }
 
-/// Devices of some requests share the value of an attribute, or each has another one.
+/// A `matchAttribute` or `distinctAttribute` constraint: the devices of some requests must all have the same value of
+/// an attribute, or all different values.
 struct DeviceConstraint: Sendable {
     /// The requests that the constraint applies to; empty for all requests of the claim.
     var requests: Set<String>
@@ -102,7 +103,7 @@ struct DeviceConstraint: Sendable {
     }
 }
 
-/// The devices that a claim has.
+/// The parsed `status.allocation` of a claim.
 package struct DeviceAllocation: Sendable {
     struct Device: Sendable {
         var id: DeviceID
@@ -137,7 +138,7 @@ package struct DeviceAllocation: Sendable {
     }
 }
 
-/// A ResourceClaim. Immutable and shared by reference, since decisions hold it while the cache moves on.
+/// A ResourceClaim. It is an immutable class, so that a decision can keep using it while the cache is updated.
 package final class DeviceClaim: Sendable {
     /// `namespace/name`.
     let key: String
@@ -149,7 +150,7 @@ package final class DeviceClaim: Sendable {
     let constraints: [DeviceConstraint]
     let configurations: [JSON]
     let allocation: DeviceAllocation?
-    /// Uids of the pods that may use it.
+    /// The UIDs of the pods that may use the claim.
     let reservedFor: Set<String>
 
     package init(_ tree: JSON) {

@@ -48,6 +48,7 @@ struct CounterBook: Sendable {
         return true
     }
 
+    /// Undoes `take`: adds the device's consumption back to the counters.
     mutating func giveBack(_ device: SchedulingDevice) {
         for use in device.uses {
             for (name, amount) in use.amounts {

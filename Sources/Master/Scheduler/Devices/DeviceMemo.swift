@@ -8,16 +8,18 @@ struct DeviceProblem: Error, Sendable {
     var message: String
     /// Whether the problem concerns only this node. Otherwise the request itself is at fault, and no node fits.
     var isLocal = false
-    /// The search on this node has looked at as many devices as it may.
+    /// Whether the search on this node used up its step budget.
     var isOutOfTime = false
 }
 
 final class DeviceMemo: Sendable {
-    /// The limit on the devices that one decision examines on all nodes together. It takes well below a second.
+    /// The maximum number of steps in one decision, on all nodes together. A step is about one examined device; the
+    /// whole budget takes well under a second.
     static let stepsMax = 200_000
-    /// The part of the remaining steps that one node gets at least: one with many devices leaves enough for the others.
+    /// A node may use a quarter of the remaining steps, or more if fewer than four nodes are left. The limit keeps a
+    /// node with many devices from using up the whole budget.
     private static let nodePart = 4
-    /// The cost of an expression that counts as one step.
+    /// The CEL cost that counts as one step.
     static let stepCost: UInt64 = 100
 
     private struct State {
@@ -28,7 +30,7 @@ final class DeviceMemo: Sendable {
         var shares: [String: Int] = [:]
         var choices: [String: [[DeviceChoice]]] = [:]
 
-        /// Returns whether the node had so many steps left.
+        /// Deducts `spent` steps from the node's budget. Returns false if the budget is exceeded.
         mutating func spend(_ spent: Int, on node: String) -> Bool {
             var share = shares[node] ?? 0
             if shares[node] == nil {
@@ -51,7 +53,7 @@ final class DeviceMemo: Sendable {
         throw DeviceProblem(message: "node \(node): timed out trying to allocate devices", isOutOfTime: true)
     }
 
-    /// The devices on a node that serve the pod's claims, in their order.
+    /// Remembers the devices that were found on a node, as one list per claim.
     func keep(_ choices: [[DeviceChoice]], on node: String) { state.withLock { $0.choices[node] = choices } }
 
     func choices(on node: String) -> [[DeviceChoice]]? { state.withLock { $0.choices[node] } }

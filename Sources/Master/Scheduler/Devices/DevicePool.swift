@@ -15,10 +15,11 @@ package struct PoolID: Sendable, Hashable, Comparable {
 
 final class DevicePool: Sendable {
     enum Health: Sendable {
+        /// All slices of the newest generation are present and consistent.
         case whole
-        /// The driver is writing a new generation.
+        /// The number of slices differs from `resourceSliceCount`, usually because the driver is still publishing them.
         case incomplete
-        /// The driver made a mistake.
+        /// A device or counter set has a duplicate name, or a device uses an unknown counter.
         case invalid
     }
 
@@ -28,7 +29,7 @@ final class DevicePool: Sendable {
     let slices: [DeviceSlice]
     /// The shared counters, by counter set and counter name.
     let counters: [String: [String: Quantity]]
-    /// Whether the pool has devices that need time before a pod can use them. These are tried last.
+    /// Whether any device has binding conditions, which delay the pod's binding. Such pools are tried last.
     let isSlow: Bool
 
     /// `slices` are all slices of the pool, of any generation.
@@ -52,7 +53,7 @@ final class DevicePool: Sendable {
         health = !isComplete ? .incomplete : (isValid ? .whole : .invalid)
     }
 
-    /// The devices that a node reaches.
+    /// The pool's devices that are accessible from a node.
     func devices(from node: SchedulingNode) -> [SchedulingDevice] {
         slices.filter { $0.place.accepts(node) }.flatMap { slice -> [SchedulingDevice] in
             guard case .eachDevice = slice.place else { return slice.devices }

@@ -4,7 +4,7 @@
 import API
 import CEL
 
-/// A device for a request.
+/// A device that the search has chosen for a request.
 struct DeviceChoice: Sendable {
     var device: SchedulingDevice
     var wish: DeviceWish
@@ -25,10 +25,10 @@ struct DeviceSearch {
         case tooMany
     }
 
-    /// A request, or one of its alternatives.
+    /// A request or subrequest, with its selectors compiled and its device count known.
     private struct Plan {
         var wish: DeviceWish
-        /// Selectors of the class, then those of the request.
+        /// The selectors of the class, then those of the request. `place` names the selector in error messages.
         var selectors: [(place: String, selector: DeviceSelector)]
         var count: Int
         /// The devices to allocate, if the request asks for all matching devices.
@@ -39,8 +39,9 @@ struct DeviceSearch {
     private let book: DeviceBook
     private let memo: DeviceMemo
     private let claims: [DeviceClaim]
+    /// The plans, indexed by claim, request and alternative.
     private var plans: [[[Plan]]] = []
-    /// All devices that the node reaches, and those that are free.
+    /// All devices that are accessible from the node. `free` holds those that are not allocated exclusively.
     private var reachable: [SchedulingDevice] = []
     private var free: [SchedulingDevice] = []
     private var pools: [PoolID: DevicePool] = [:]
@@ -51,7 +52,7 @@ struct DeviceSearch {
     private var amounts: [DeviceID: [String: Quantity]] = [:]
     private var counters = CounterBook()
 
-    /// The devices for each claim; nil when the node does not have them.
+    /// Returns the chosen devices for each claim, or nil if the node cannot satisfy all claims.
     static func run(
         _ claims: [DeviceClaim], on node: SchedulingNode, _ book: DeviceBook, _ memo: DeviceMemo
     ) throws(DeviceProblem) -> [[DeviceChoice]]? {
@@ -160,11 +161,13 @@ struct DeviceSearch {
 
 // The search.
 extension DeviceSearch {
+    /// Chooses devices for this request and all later requests and claims, trying the alternatives in order.
     private mutating func serve(claim: Int, request: Int) throws(DeviceProblem) -> Outcome {
         guard claim < claims.count else { return .found }
         guard request < plans[claim].count else {
             let outcome = try serve(claim: claim + 1, request: 0)
-            // Other devices for this claim may leave the next one an alternative with fewer devices.
+            // The size limit applies to each claim separately. Report an ordinary failure, so that the search goes on
+            // with other devices for this claim.
             if case .tooMany = outcome { return .none }
             return outcome
         }
@@ -188,7 +191,8 @@ extension DeviceSearch {
         if already >= plan.count { return try serve(claim: claim, request: request + 1) }
         if choices[claim].count + plan.count - already > Self.devicesMax { return .tooMany }
         if let all = plan.all {
-            // Every solution for the preceding requests reaches this point.
+            // Count a step here too, because backtracking reaches this point once for every solution of the preceding
+            // requests.
             try memo.spend(1, on: node.name)
             guard take(all[already], plan, claim) else { return .none }
             let outcome = try choose(plan, claim, request, already: already + 1, from: 0)
@@ -215,7 +219,7 @@ extension DeviceSearch {
         return !book.isTaken(device.id) && others.isEmpty
     }
 
-    /// The request's part of the capacity of a device; nil when that is too much.
+    /// Returns the capacity that the request would consume on the device, or nil if the device cannot provide it.
     private func taken(of device: SchedulingDevice, _ wish: DeviceWish) -> [String: Quantity]? {
         guard wish.amounts.keys.allSatisfy({ device.capacity[$0] != nil }) else { return nil }
         var all: [String: Quantity] = [:]
@@ -228,7 +232,8 @@ extension DeviceSearch {
         return all
     }
 
-    /// Counts a device as chosen if nothing forbids it.
+    /// Chooses the device if it is free and passes the checks of capacity, taints, constraints and counters. Returns
+    /// whether the device was chosen.
     private mutating func take(_ device: SchedulingDevice, _ plan: Plan, _ claim: Int) -> Bool {
         guard isFree(device, plan.wish, claim), let parts = taken(of: device, plan.wish),
             device.taints.allSatisfy({ taint in plan.wish.tolerated.contains { $0.tolerates(taint) } })
@@ -254,7 +259,7 @@ extension DeviceSearch {
         return true
     }
 
-    /// Takes back the last choice for a claim.
+    /// Undoes the last choice for a claim.
     private mutating func giveBack(_ claim: Int) {
         guard let choice = choices[claim].popLast() else { return }
         let device = choice.device

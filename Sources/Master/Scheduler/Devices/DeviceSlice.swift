@@ -3,12 +3,12 @@
 import API
 import CEL
 
-/// The nodes that reach a device.
+/// The node selection of a slice or device: the nodes from which it is accessible.
 enum DevicePlace: Sendable {
     case node(String)
     case everywhere
     case nodes([NodeTerm], JSON)
-    /// Each device of the slice says it.
+    /// Each device of the slice has its own node selection (`perDeviceNodeSelection`).
     case eachDevice
     case nowhere
 
@@ -34,7 +34,7 @@ enum DevicePlace: Sendable {
     }
 }
 
-/// Counters of a set that a device uses up.
+/// One entry of a device's `consumesCounters`: the amounts that the device consumes from a counter set.
 struct CounterUse: Sendable {
     var set: String
     var amounts: [String: Quantity]
@@ -45,11 +45,12 @@ struct CounterUse: Sendable {
     }
 }
 
-/// One device. Immutable and shared by reference: searches name devices by identity.
+/// One device of a ResourceSlice. It is an immutable class, so that searches share it without copying.
 final class SchedulingDevice: Sendable {
     let id: DeviceID
     let place: DevicePlace
-    /// A device with an attribute that cannot be read fails every selector.
+    /// The device as CEL selectors see it. If an attribute cannot be parsed, this is the error that every selector
+    /// reports.
     let selected: Result<CELDevice, CELFailure>
     let attributes: JSON?
     let capacity: [String: DeviceCapacity]
@@ -57,8 +58,10 @@ final class SchedulingDevice: Sendable {
     let uses: [CounterUse]
     let taints: [Taint]
     let bindsToNode: Bool
-    /// The driver sets these before the pod may start.
+    /// The device's `bindingConditions`, which the driver must set to true before the pod is bound; nil if there are
+    /// none.
     let conditions: JSON?
+    /// The device's `bindingFailureConditions`; nil if there are none.
     let failures: JSON?
     let answers = DeviceAnswers()
 
@@ -86,7 +89,8 @@ final class SchedulingDevice: Sendable {
         failures = tree["bindingFailureConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
     }
 
-    /// The value of an attribute by its full name; the driver's own ones may be there without their domain.
+    /// Looks up an attribute by its fully qualified name. A slice may list an attribute of the driver's own domain
+    /// without the domain.
     func attribute(_ name: String) -> JSON? {
         if let value = attributes?[name] { return value }
         guard name.hasPrefix(id.driver + "/") else { return nil }

@@ -27,12 +27,12 @@ final class SelectorCache: Sendable {
     }
 }
 
-/// The answers of selectors about one device. A device never changes.
+/// Caches the results of selectors for one device. The results stay valid because a device is immutable.
 final class DeviceAnswers: Sendable {
     private static let answersMax = 32
     private let known = Mutex<[(selector: DeviceSelector, isMatch: Bool)]>([])
 
-    /// The answer, and its cost when it was found now.
+    /// Returns whether the selector matches, and the CEL cost of evaluating it. A cached result costs 0.
     func ask(_ selector: DeviceSelector, about device: CELDevice) throws(CELFailure) -> (isMatch: Bool, cost: UInt64) {
         let old = known.withLock { $0.first { $0.selector === selector }?.isMatch }
         if let old { return (old, 0) }

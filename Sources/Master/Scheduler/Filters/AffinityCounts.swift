@@ -11,13 +11,13 @@ package struct AffinityCounts: Sendable {
     private let antiTerms: [PodTerm]
     /// For each affinity term, the counts of the pods that match all affinity terms.
     private var wanted: [Counts]
-    /// The number of pods that match all affinity terms and are in a domain.
+    /// The total of all counts in `wanted`; 0 if no existing pod satisfies the affinity.
     private var attracting = 0
     /// For each anti-affinity term, the counts of the pods that match it.
     private var unwanted: [Counts]
     /// The counts of the pods whose own anti-affinity matches this pod, by topology label.
     private var forbidden: [String: Counts] = [:]
-    /// The pod matches its own affinity terms, so the first pod of such a group may go anywhere.
+    /// Whether the pod matches its own affinity terms. If so, the first pod of such a group needs no existing match.
     private let matchesItself: Bool
 
     init(_ pod: SchedulingPod, _ snapshot: Snapshot) {
@@ -52,7 +52,7 @@ package struct AffinityCounts: Sendable {
         }
     }
 
-    /// Whether no term concerns this pod.
+    /// Whether no required affinity or anti-affinity affects this pod, neither its own nor another pod's.
     var isTrivial: Bool { terms.isEmpty && antiTerms.isEmpty && forbidden.isEmpty }
 
     /// Updates the counts when `other` is added to a node or removed from it.
@@ -92,6 +92,7 @@ package struct AffinityCounts: Sendable {
         }
     }
 
+    /// Whether the pod's required affinity allows the node.
     func isSatisfied(by node: SchedulingNode) -> Bool {
         guard !terms.isEmpty else { return true }
         guard terms.allSatisfy({ node.labels[$0.topologyKey] != nil }) else { return false }
@@ -99,10 +100,12 @@ package struct AffinityCounts: Sendable {
         return matchesItself && attracting == 0
     }
 
+    /// Whether the pod's own anti-affinity forbids the node.
     func isRepelled(by node: SchedulingNode) -> Bool {
         antiTerms.indices.contains { has(unwanted[$0], antiTerms[$0].topologyKey, node) }
     }
 
+    /// Whether the anti-affinity of an existing pod forbids the node.
     func offends(_ node: SchedulingNode) -> Bool {
         forbidden.contains { has($0.value, $0.key, node) }
     }
@@ -123,7 +126,8 @@ extension Snapshot {
 }
 
 extension PodTerm {
-    /// The namespaces in which matching pods can stand; nil when labels of namespaces decide.
+    /// Returns the namespaces that the terms list. Returns nil if a term has a namespace selector, because any
+    /// namespace may then match.
     static func namespaces(of terms: [PodTerm]) -> Set<String>? {
         guard terms.allSatisfy({ $0.namespaceSelector == nil }) else { return nil }
         return terms.reduce(into: []) { $0.formUnion($1.namespaces) }

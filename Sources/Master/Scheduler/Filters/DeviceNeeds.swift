@@ -21,12 +21,13 @@ package struct ClaimedDevices: Sendable {
 struct DeviceNeeds: Sendable {
     /// The maximum number of requests and devices of a pod, which bounds the depth of the search.
     static let depthMax = 512
-    /// The API's limit for the alternatives of a request. The first one scores this much, each later one 1 less.
+    /// The API's limit on the alternatives of a request. The first alternative scores this many points, and each later
+    /// one a point less.
     private static let alternativesMax = 8
 
-    /// Why no node can take the pod now; nil when some may.
+    /// The reason why the pod is unschedulable on every node; nil if the claims have no such problem.
     private(set) var problem: String?
-    /// A claim is still to be made from its template: the pod waits, and nothing is wrong.
+    /// Whether a claim has yet to be created from its template. The pod then waits, and no failure is reported.
     private(set) var awaitsClaim = false
     private var claims: [DeviceClaim] = []
     /// The claims that have no devices yet.
@@ -90,8 +91,8 @@ struct DeviceNeeds: Sendable {
         }
     }
 
-    /// Scores each node by the alternatives that it serves; nil when no request has any. The nodes must have passed
-    /// `refusal(of:)`.
+    /// Scores each node higher the earlier the alternatives that it satisfies. Returns nil if no request has
+    /// alternatives. The nodes must have passed `refusal(of:)`.
     func scores(of nodes: [String]) -> [Int64]? {
         guard open.contains(where: { $0.requests.contains(where: \.isList) }) else { return nil }
         return nodes.map { node in
@@ -105,7 +106,8 @@ struct DeviceNeeds: Sendable {
         }
     }
 
-    /// A claim that could be given other devices: it has some that not all nodes reach, and no other pod uses it.
+    /// A claim that can be deallocated to make the pod schedulable: its devices are restricted to some nodes, and no
+    /// other pod has reserved it.
     var movable: ClaimedDevices? {
         claims.first { claim in
             claim.allocation?.places != nil && claim.reservedFor.subtracting([podUID]).isEmpty
@@ -122,7 +124,8 @@ struct DeviceNeeds: Sendable {
                 let made = AllocationResult(claim, choices[index], book.classes, node, using: &random)
                 return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: made.tree), made.devices)
             }
-            // An earlier leader may have reserved it, and have waited for its devices.
+            // Skip a claim that is already reserved for the pod, unless it has binding conditions: a previous leader
+            // may have reserved it and still have been waiting for them.
             if claim.reservedFor.contains(podUID) && claim.allocation?.needsTime != true { return nil }
             return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: nil), nil)
         }

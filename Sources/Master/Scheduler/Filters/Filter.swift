@@ -9,9 +9,9 @@ package struct Refusal: Sendable, Hashable {
     package var reasons: [String]
     /// Whether the node would not fit even after other pods were removed from it.
     package var isHopeless: Bool
-    /// The pod itself is at fault: no other node is tried.
+    /// Whether this is an error in the pod's request. No other node is tried then.
     package var isFault = false
-    /// The node would need more time; others may still take the pod.
+    /// Whether the device search timed out on this node. Other nodes are still tried.
     package var isOutOfTime = false
 
     package init(fault: String) {
@@ -31,7 +31,7 @@ package struct Refusal: Sendable, Hashable {
     }
 }
 
-/// The message, worded as in Kubernetes. Thousands of nodes share them.
+/// The common refusals, worded as in Kubernetes. They are constants, so that thousands of nodes share one value.
 extension Refusal {
     static let unschedulable = Refusal("node(s) were unschedulable", isHopeless: true)
     static let untolerated = Refusal("node(s) had untolerated taint(s)", isHopeless: true)
@@ -45,13 +45,14 @@ extension Refusal {
     static let othersAntiAffinity = Refusal("node(s) didn't satisfy existing pods anti-affinity rules")
 }
 
-/// Everything that is computed once for a pod, before its nodes are checked.
+/// One scheduling cycle: the state that is computed once for a pod (PreFilter in kube-scheduler), and the filters that
+/// use it.
 package struct Cycle: Sendable {
     package let pod: SchedulingPod
     private var affinity: AffinityCounts
     private var spread: [SpreadCounts]
     private let namespaceLabels: [String: [String: String]]
-    /// The pod has no constraints, and no other pod's affinity concerns it.
+    /// Whether the pod has no constraints and no other pod's anti-affinity matches it.
     private let isIndifferent: Bool
     let volumes: VolumeNeeds
     let devices: DeviceNeeds?
@@ -66,11 +67,11 @@ package struct Cycle: Sendable {
         isIndifferent = pod.constraints == nil && affinity.isTrivial
     }
 
-    /// Why no node can take the pod now; "" when some may.
+    /// The reason why the pod's volume or device claims make it unschedulable on every node; "" if there is none.
     var problem: String { volumes.problem.isEmpty ? devices?.problem ?? "" : volumes.problem }
 
-    /// The reason why a node does not fit the pod; nil if it does. Its full state is not read if its free resources
-    /// decide.
+    /// Returns the reason why the node in `slot` does not fit the pod, or nil if it fits. As a fast path, most filters
+    /// are skipped if a simple pod fits the free resources of an unrestricted node.
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
         let room = snapshot.rooms[slot]
         guard pod.isCounted && room.isOpen && room.takes(pod.requests) else { return refusal(of: snapshot.slots[slot]) }
@@ -105,6 +106,7 @@ package struct Cycle: Sendable {
             ?? volumes.refusal(of: node) ?? spreading(node) ?? neighbours(node) ?? devices?.refusal(of: node.view)
     }
 
+    /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.
     private func wishes(_ node: NodeState) -> Refusal? { selector(node) ?? spreading(node) ?? neighbours(node) }
 
     private func unschedulable(_ node: NodeState) -> Refusal? {
@@ -166,6 +168,7 @@ package struct Cycle: Sendable {
         return nil
     }
 
+    /// Checks required pod affinity and anti-affinity (InterPodAffinity in kube-scheduler).
     private func neighbours(_ node: NodeState) -> Refusal? {
         if !affinity.isSatisfied(by: node.view) { return .affinity }
         if affinity.isRepelled(by: node.view) { return .antiAffinity }

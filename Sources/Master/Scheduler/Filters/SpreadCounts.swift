@@ -7,12 +7,15 @@ import API
 package struct SpreadCounts: Sendable {
     package let constraint: Spread
     private var counts: [String: Int64] = [:]
-    /// The domain with the fewest pods, and the fewest in any other. A what-if concerns one node, hence one domain.
+    /// The domain with the fewest matching pods; `second` is the lowest count of the other domains. Two minimums are
+    /// enough, because a preemption simulation changes only one node and thus one domain.
     private var least: (value: String, count: Int64) = ("", Int64.max)
     private var second = Int64.max
+    /// 1 if the constraint's selector matches the pod being scheduled, and otherwise 0.
     private let matchesItself: Int64
 
-    /// One for each hard constraint. Only nodes that have the labels of all of them count.
+    /// Builds the counts for each of the pod's hard constraints. Only nodes that have the topology labels of all these
+    /// constraints are counted.
     static func all(_ pod: SchedulingPod, _ snapshot: Snapshot) -> [SpreadCounts] {
         let constraints = (pod.constraints?.spread ?? []).filter(\.isHard)
         guard !constraints.isEmpty else { return [] }
@@ -75,14 +78,14 @@ package struct SpreadCounts: Sendable {
 }
 
 extension Spread {
-    /// Whether a node counts for `pod` at all.
+    /// Whether the constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include the node in the counts for `pod`.
     func includes(_ node: SchedulingNode, for pod: SchedulingPod) -> Bool {
         if honoursAffinity, let constraints = pod.constraints, !constraints.accepts(node) { return false }
         guard honoursTaints else { return true }
         return node.taints.allSatisfy { $0.effect == "PreferNoSchedule" || pod.tolerates($0) }
     }
 
-    /// Whether another pod counts. An empty selector counts none, as Kubernetes has it.
+    /// Whether the constraint counts the pod `other`. An empty selector matches no pod, as in Kubernetes.
     func counts(_ other: SchedulingPod) -> Bool {
         !other.isBeingDeleted && selector.requirements?.isEmpty == false && selector.matches(other.labels)
     }

@@ -36,9 +36,9 @@ extension Refusal {
 
 /// The requirements of a pod's claims for its node; computed once for a decision.
 struct VolumeNeeds: Sendable {
-    /// Why no node can take the pod now; "" when some may.
+    /// The reason why the pod is unschedulable on every node; "" if the claims have no such problem.
     private(set) var problem = ""
-    /// Claims whose volume is chosen with the node.
+    /// The keys of the unbound claims that wait for the pod's node (`WaitForFirstConsumer`).
     private(set) var open: [String] = []
     private var bound: [SchedulingVolume] = []
     /// For each unbound claim, its class and the volumes that suit it.
@@ -50,9 +50,10 @@ struct VolumeNeeds: Sendable {
         /// The nodes for which the driver has capacity; nil if it does not report any.
         var room: NodesWithRoom?
     }
+    /// Whether another pod already uses a ReadWriteOncePod claim of this pod.
     private var isInUse = false
-    /// The pod's volumes that a driver attaches, and the book for counting those that a node has; nil if there is no
-    /// limit.
+    /// The pod's attachable volumes, and the `VolumeBook` in which to look up those of other pods. Nil if the pod has
+    /// none or no node has an attachment limit.
     private var shares: (own: Set<AttachedShare>, book: VolumeBook)?
 
     init(_ pod: SchedulingPod, _ book: VolumeBook) {
@@ -107,7 +108,7 @@ struct VolumeNeeds: Sendable {
         return hasRoom ? nil : .noRoom
     }
 
-    /// Whether a driver could not attach the pod's volumes beside those that the node has.
+    /// Whether the pod's volumes, added to those already on the node, would exceed a CSI driver's attachment limit.
     private func exceedsLimit(of node: NodeState) -> Bool {
         guard let shares, let limits = shares.book.limits[node.view.name]?.counts else { return false }
         let own = shares.own.filter { limits[$0.driver] != nil }
@@ -120,14 +121,14 @@ struct VolumeNeeds: Sendable {
     }
 }
 
-/// The nodes from which a new volume can be reached, for drivers that say how much room they have. Most drivers name
-/// one node in each entry: these are looked up by its label.
+/// The nodes on which a CSI driver reports enough capacity for a new volume. Most CSIStorageCapacity objects select
+/// nodes by a single label, so these are indexed by that label.
 struct NodesWithRoom: Sendable {
     private var byLabel: [String: Set<String>] = [:]
     private var others: [MatchSelector] = []
 
-    /// Finds the nodes with enough storage capacity for a claim; nil if it requests none, or the driver reports no
-    /// capacity.
+    /// Finds the nodes with enough storage capacity for a claim. Returns nil if the claim requests no storage or the
+    /// driver does not report capacity.
     init?(_ claim: SchedulingClaim, _ storageClass: SchedulingStorageClass, _ book: VolumeBook) {
         guard !claim.storage.isZero, book.drivers[storageClass.provisioner] == true else { return nil }
         for room in book.rooms.values where room.className == claim.className {

@@ -1,18 +1,18 @@
-// The resources that a node offers or a pod asks for, as whole numbers. Quantities are parsed once, when an object is
-// projected.
+// The resources that a node offers or a pod requests, as integers. Quantities are parsed once, when an object enters
+// the scheduler's cache.
 
 import API
 
-/// Amounts of the resources that nodes hand out.
+/// Amounts of CPU, memory and other node resources.
 package struct Resources: Sendable, Hashable {
     package var milliCPU: Int64 = 0
     /// The memory in bytes.
     package var memory: Int64 = 0
     /// The ephemeral storage in bytes.
     package var ephemeralStorage: Int64 = 0
-    /// How many pods a node takes; not used in requests.
+    /// The number of pods: a node's limit, or 1 in the requests of a pod.
     package var pods: Int64 = 0
-    /// Everything else by name: huge pages, devices.
+    /// All other resources by name, such as huge pages and extended resources.
     package var extended: [String: Int64] = [:]
 
     package init() {}
@@ -23,7 +23,7 @@ package struct Resources: Sendable, Hashable {
         self.pods = pods
     }
 
-    /// Each amount is rounded up to a whole number after all have been added up.
+    /// Converts exact amounts, which the caller has already summed, by rounding each up to an integer.
     package init(_ amounts: ResourceAmounts, pods: Int64 = 0) {
         milliCPU = amounts.milliCPU
         memory = amounts.memoryBytes

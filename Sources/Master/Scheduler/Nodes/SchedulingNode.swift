@@ -1,5 +1,5 @@
-// The fields of a node that the scheduler keeps: a few hundred bytes instead of the whole tree. Two views of one node
-// are equal unless something changed that scheduling looks at, so that heartbeats cause no new decisions.
+// The scheduler's view of a node: only the fields that scheduling reads, a few hundred bytes in all. A heartbeat
+// changes none of these fields and therefore causes no new decisions.
 
 import API
 
@@ -13,7 +13,7 @@ package struct SchedulingNode: Sendable, Hashable {
     /// The size of each image in bytes, by name.
     package var images: [String: Int64]
 
-    /// A node of which only the name is known: it offers nothing.
+    /// Creates a placeholder without resources for a node of which only the name is known.
     init(name: String) {
         self.name = name
         labels = [:]

@@ -10,7 +10,7 @@ extension Scores {
         guard !all.isEmpty else { return siblings() }
         let soft = all.filter { !$0.isHard }
         guard !soft.isEmpty else { return nil }
-        // Nodes without the label of some constraint take no part.
+        // Nodes that lack the topology label of any constraint are left out and score 0.
         let takesPart = nodes.map { SpreadCounts.hasLabels(snapshot.slots[$0].view, soft) }
         var penalties = [Double](repeating: 0, count: nodes.count)
         for constraint in soft {
@@ -53,7 +53,7 @@ extension Scores {
         return Self.inverted(penalties, nil)
     }
 
-    /// The least penalty becomes 100; nodes that take no part get 0.
+    /// Converts penalties to scores, where the lowest penalty scores 100. Nodes for which `takesPart` is false score 0.
     private static func inverted(_ penalties: [Double], _ takesPart: [Bool]?) -> [Int64]? {
         let rounded = penalties.map { Int64($0.rounded()) }
         var least = Int64.max
@@ -85,7 +85,7 @@ extension Scores {
     func neighbours() -> [Int64]? {
         let mine = pod.constraints.map { $0.preferredAffinity + $0.preferredAntiAffinity } ?? []
         guard !mine.isEmpty || snapshot.groups.hasConcerned else { return nil }
-        // By label of the nodes and its value.
+        // The summed weights, by topology key and then by its value.
         var sums: [String: [String: Int64]] = [:]
         if !mine.isEmpty {
             snapshot.groups.each(in: PodTerm.namespaces(of: mine.map(\.term))) { group in
@@ -108,7 +108,7 @@ extension Scores {
         return scores.map { ($0 - least) * 100 / (most - least) }
     }
 
-    /// Counts preferences that `target` meets, where the pods of `group` stand.
+    /// For each term that matches `target`, adds the term's weight to the topology domain of every pod in `group`.
     private func weigh(
         _ terms: [Weighted<PodTerm>], about target: SchedulingPod, _ group: PodGroup, _ sign: Int64,
         into sums: inout [String: [String: Int64]]

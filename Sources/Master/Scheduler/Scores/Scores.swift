@@ -59,7 +59,8 @@ struct Scores {
         used > room ? 0 : (room &- used) &* 100 / room
     }
 
-    /// How much the pod evens out the use of CPU and memory: 75 when it changes nothing.
+    /// Scores how much the pod evens out the node's CPU and memory utilization, from 50 to 100. A pod that changes
+    /// nothing scores 75.
     private func balance(_ room: NodeRoom) -> Int64 {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {

@@ -30,7 +30,7 @@ package struct PodTerm: Sendable, Hashable {
     }
 }
 
-/// A preference and how much it counts.
+/// A preferred term and its weight.
 package struct Weighted<Term: Sendable>: Sendable {
     package var weight: Int64
     package var term: Term
@@ -57,7 +57,7 @@ package struct Spread: Sendable {
     }
 }
 
-/// Everything that narrows or weighs the choice of a node.
+/// A pod's required and preferred placement constraints.
 package struct Constraints: Sendable {
     package var nodeSelector: [String: String]
     /// The required node affinity, of which one term must match; nil allows any node.
@@ -103,7 +103,7 @@ package struct Constraints: Sendable {
             && (nodeTerms?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true)
     }
 
-    /// Whether other pods matter for this one, or it for others.
+    /// Whether the pod has any pod affinity or anti-affinity, required or preferred.
     package var concernsPods: Bool {
         !(affinity.isEmpty && antiAffinity.isEmpty && preferredAffinity.isEmpty && preferredAntiAffinity.isEmpty)
     }

@@ -6,7 +6,7 @@ import API
 /// A node and the pods on it.
 package struct NodeState: Sendable {
     package internal(set) var view: SchedulingNode
-    /// Whether the API server shows the node; pods may name one that it does not.
+    /// Whether the Node object exists. Pods can be bound to a node that does not exist.
     var isKnown = false
     package private(set) var pods: [String: SchedulingPod] = [:]
     private(set) var requested = Resources()
@@ -33,7 +33,8 @@ package struct NodeState: Sendable {
     }
 }
 
-/// The resources of a node and their use. Without references, so that thousands are walked in microseconds.
+/// A node's allocatable and requested resources. The struct holds no references, so that a scan of thousands of nodes
+/// takes microseconds.
 struct NodeRoom: Sendable {
     private(set) var cpu: Int64 = 0
     private(set) var memory: Int64 = 0
@@ -48,11 +49,12 @@ struct NodeRoom: Sendable {
     private(set) var scoredMemory: Int64 = 0
     /// The number of the node's zone; -1 if it has none.
     private(set) var zone = -1
-    /// No taint, cordon or nominated pod restricts the node: only its free resources decide.
+    /// Whether the node exists and has no hard taint, cordon or nominated pod.
     private(set) var isOpen = false
-    /// The node has a taint of effect PreferNoSchedule.
+    /// Whether the node has a taint with the effect PreferNoSchedule.
     private(set) var isAvoided = false
 
+    /// Updates the allocatable resources, the zone and the flags. The requested totals stay unchanged.
     mutating func offer(_ node: NodeState, zone: Int) {
         let view = node.view
         cpu = view.allocatable.milliCPU
@@ -75,8 +77,7 @@ struct NodeRoom: Sendable {
         scoredMemory &+= sign &* pod.scoredMemory
     }
 
-    /// Whether a pod that asks for no more than these resources fits; a resource that it does not ask for may be
-    /// overcommitted.
+    /// Whether a pod with these requests fits. A resource that the pod does not request is not checked.
     @inline(__always)
     func takes(_ need: Resources) -> Bool {
         usedPods < pods && (need.milliCPU == 0 || need.milliCPU <= cpu &- usedCPU)
@@ -86,7 +87,7 @@ struct NodeRoom: Sendable {
 }
 
 extension SchedulingPod {
-    /// Requests for scoring: upstream's 100m and 200 MB where nothing is asked for.
+    /// The requests used for scoring. As in kube-scheduler, a missing request counts as 100m CPU or 200 MiB of memory.
     var scoredCPU: Int64 { requests.milliCPU == 0 ? 100 : requests.milliCPU }
     var scoredMemory: Int64 { requests.memory == 0 ? 200 * 1024 * 1024 : requests.memory }
 }

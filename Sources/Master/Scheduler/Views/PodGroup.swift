@@ -8,7 +8,7 @@ struct PodProfile: Sendable, Hashable {
     private let namespace: String
     private let labels: [String: String]
     private let isBeingDeleted: Bool
-    /// A seeded hash of the pod's own affinity.
+    /// A hash of the pod's `spec.affinity`; 0 if the pod has no pod affinity or anti-affinity.
     private let wishes: Int
     private let hash: Int
 
@@ -41,13 +41,13 @@ struct PodGroup: Sendable {
     var places: [Int: Int] = [:]
 }
 
-/// All groups, with those picked out that a question can be about.
+/// All pod groups, indexed by profile, by namespace and by whether they have pod affinity.
 struct PodGroups: Sendable {
     private var index: [PodProfile: Int] = [:]
     private var groups: [PodGroup?] = []
     private var free: [Int] = []
     private var byNamespace: [String: Set<Int>] = [:]
-    /// Groups whose pods have affinity to other pods.
+    /// The indexes of the groups whose pods have pod affinity or anti-affinity.
     private var concerned: Set<Int> = []
 
     var hasConcerned: Bool { !concerned.isEmpty }

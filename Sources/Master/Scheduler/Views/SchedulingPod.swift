@@ -4,13 +4,13 @@
 
 import API
 
-/// A port of the node that a pod occupies.
+/// A `hostPort` of a pod.
 package struct HostPort: Sendable, Hashable {
     package var address: String
     package var transport: String
     package var port: Int64
 
-    /// Whether both cannot live on one node.
+    /// Whether the two ports conflict, so that their pods cannot run on the same node.
     package func collides(with other: HostPort) -> Bool {
         guard port == other.port && transport == other.transport else { return false }
         return address == other.address || address == "0.0.0.0" || other.address == "0.0.0.0"
@@ -25,7 +25,7 @@ package final class SchedulingPod: Sendable {
     package let name: String
     package let uid: String
     package let labels: [String: String]
-    /// The node that the API server knows; empty while it waits.
+    /// The pod's `spec.nodeName`; empty until the pod is bound.
     package let nodeName: String
     package let nominatedNodeName: String
     package let schedulerName: String
@@ -44,13 +44,16 @@ package final class SchedulingPod: Sendable {
     package let isGated: Bool
     /// Whether the pod is terminating because the scheduler preempted it.
     package let isPreempted: Bool
-    /// The free resources of a node alone decide whether the pod fits: it asks for no host ports and no devices.
+    /// Whether the pod needs only CPU, memory and ephemeral storage: no host ports, extended resources, volume claims
+    /// or device claims. The filters have a fast path for such pods.
     let isCounted: Bool
+    /// The key by which the snapshot groups pods with the same namespace, labels and affinity.
     let profile: PodProfile
     package let claims: [PodClaim]
     package let deviceClaims: [PodDeviceClaim]
-    /// The message of `PodScheduled=False`, "" without one.
+    /// The message of the pod's `PodScheduled=False` condition; "" if the pod has no such condition.
     package let lastMessage: String
+    /// The pod's `metadata.generation`, which the scheduler reports as its condition's `observedGeneration`.
     let generation: Int64
 
     package init(_ tree: JSON) {
@@ -90,22 +93,23 @@ package final class SchedulingPod: Sendable {
         lastMessage = condition?["status"]?.string == "False" ? condition?["message"]?.string ?? "" : ""
     }
 
-    /// Whether a decision about both would be the same: conditions and annotations do not matter.
+    /// Compares two versions of one pod, and returns true if no field that scheduling reads was updated. Ports and
+    /// placement constraints are not compared, because they are immutable once a pod can be scheduled.
     func isScheduledLike(_ other: SchedulingPod) -> Bool {
         uid == other.uid && labels == other.labels && tolerations == other.tolerations && requests == other.requests
             && priority == other.priority && isGated == other.isGated && deviceClaims == other.deviceClaims
     }
 
-    /// Nodes list images with their tags.
+    /// Appends `:latest` to an image name without a tag, because a node's status lists images with their tags.
     private static func tagged(_ image: String) -> String {
         let last = image.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
         return last.contains(":") ? image : "\(image):latest"
     }
 
-    /// Whether it holds resources of a node.
+    /// Whether the pod uses resources on a node: it is bound and has not finished.
     package var occupies: Bool { !nodeName.isEmpty && !isFinished }
 
-    /// Whether `name` should find a node for it.
+    /// Whether the pod waits to be scheduled by the scheduler with the given name.
     package func waits(for scheduler: String) -> Bool {
         nodeName.isEmpty && !isFinished && !isBeingDeleted && !isGated && schedulerName == scheduler
     }

@@ -4,12 +4,12 @@
 
 /// All nodes, and the node of each pod.
 package struct Snapshot: Sendable {
-    /// The nodes by slot. A node never changes its slot. Slots that are free, or whose node is not known yet, are not
-    /// in `order`.
+    /// The nodes. A node's index in this array is its slot, which never changes. Free slots, and slots of nodes without
+    /// a Node object, are not in `order`.
     package private(set) var slots: [NodeState] = []
     /// The resources of each slot, as plain numbers.
     private(set) var rooms: [NodeRoom] = []
-    /// Slots of the known nodes by name, so that equal clusters give equal decisions.
+    /// The slots of the existing nodes, sorted by node name so that decisions are reproducible.
     private(set) var order: [Int] = []
     package var namespaceLabels: [String: [String: String]] = [:]
     package var book = VolumeBook()
@@ -20,11 +20,13 @@ package struct Snapshot: Sendable {
     /// The slot of each pod, by pod key.
     private var places: [String: Int] = [:]
     private(set) var groups = PodGroups()
-    /// The number of a controller's living pods, by the controller's uid and the slot.
+    /// The number of each controller's pods that are not terminating, by controller UID and then by slot.
     private(set) var siblings: [String: [Int: Int64]] = [:]
     /// The size of an image in bytes, by the image's name and the slot.
     private(set) var images: [String: [Int: Int64]] = [:]
+    /// The number of pods on nodes, by priority.
     private var priorities: [Int64: Int] = [:]
+    /// The number that stands for each zone name in `NodeRoom.zone`.
     private var zones: [String: Int] = [:]
 
     package init() {}
@@ -51,7 +53,7 @@ package struct Snapshot: Sendable {
         return (old, true)
     }
 
-    /// The node is gone; pods that still name it are remembered.
+    /// Removes a node. Its slot is kept as long as pods are bound to the node.
     package mutating func removeNode(_ name: String) {
         guard let i = slot(of: name) else { return }
         order.remove(at: position(of: name))
@@ -62,7 +64,7 @@ package struct Snapshot: Sendable {
         release(i)
     }
 
-    /// Puts a pod on a node, taking it from where it was.
+    /// Adds a pod to a node, replacing any earlier entry for the pod.
     package mutating func put(_ pod: SchedulingPod, on node: String) {
         remove(pod.key)
         let i = index[node] ?? allocate(node)
@@ -74,7 +76,7 @@ package struct Snapshot: Sendable {
         count(pod, in: i, by: 1)
     }
 
-    /// Takes a pod away; returns it, and the slot where it was.
+    /// Removes a pod from its node. Returns the pod and the node's slot.
     @discardableResult
     package mutating func remove(_ key: String) -> (pod: SchedulingPod, slot: Int)? {
         guard let i = places.removeValue(forKey: key), let pod = slots[i].remove(key) else { return nil }
@@ -87,10 +89,11 @@ package struct Snapshot: Sendable {
         return (pod, i)
     }
 
-    /// The pod on a node with this key.
+    /// The pod with this key, if it is on a node.
     func pod(_ key: String) -> SchedulingPod? { places[key].flatMap { slots[$0].pods[key] } }
 
-    /// Keeps room for a pod that waits for victims to end; true when the node is known.
+    /// Reserves resources on a node for a pod that waits for its preemption victims to terminate. Returns false if the
+    /// node does not exist.
     @discardableResult
     mutating func nominate(_ pod: SchedulingPod, for node: String) -> Bool {
         guard let i = slot(of: node) else { return false }
@@ -145,7 +148,7 @@ extension Snapshot {
         free.append(i)
     }
 
-    /// Stores the resources that the node offers now; the resources in use stay counted.
+    /// Updates `rooms[i]` after the node or its nominated pods have changed.
     private mutating func refresh(_ i: Int) {
         let zone = slots[i].view.labels["topology.kubernetes.io/zone"].map { name -> Int in
             if let known = zones[name] { return known }

@@ -3,7 +3,7 @@
 
 import API
 
-/// A claim.
+/// A PersistentVolumeClaim.
 package struct SchedulingClaim: Sendable, Hashable {
     var volumeName: String
     var className: String
@@ -12,7 +12,7 @@ package struct SchedulingClaim: Sendable, Hashable {
     var isBeingDeleted: Bool
     /// Whether only one pod may use the claim at a time.
     var isExclusive: Bool
-    /// The node that was chosen for it before.
+    /// The claim's `selected-node` annotation; "" if no node has been selected.
     var selectedNode: String
     var ownerUID: String
     var storage: Quantity
@@ -38,10 +38,10 @@ package struct SchedulingClaim: Sendable, Hashable {
     }
 }
 
-/// A volume.
+/// A PersistentVolume.
 package struct SchedulingVolume: Sendable, Hashable {
     var className: String
-    /// `namespace/name` of the claim that it is kept for; "" when it is free.
+    /// The `namespace/name` in the volume's `claimRef`; "" if there is none.
     var claim: String
     var isFree: Bool
     var capacity: Quantity
@@ -108,14 +108,14 @@ package struct SchedulingStorageClass: Sendable, Hashable {
     }
 }
 
-/// One of the volumes that a driver can attach to a node.
+/// A volume that counts against a CSI driver's attachment limit on a node.
 struct AttachedShare: Sendable, Hashable {
     var driver: String
-    /// The driver's name for the volume, or the claim's while it has no volume.
+    /// The volume handle, or the claim's key while the claim has no volume.
     var volume: String
 }
 
-/// The numbers of volumes that drivers can attach to a node; from its CSINode.
+/// The maximum number of volumes that each driver can attach to a node, from the node's CSINode.
 package struct AttachLimits: Sendable, Hashable {
     /// The attachment limit by driver. Drivers without a limit have no entry.
     var counts: [String: Int] = [:]
@@ -128,8 +128,7 @@ package struct AttachLimits: Sendable, Hashable {
     }
 }
 
-/// How much room a driver has for new volumes of one class, and from which nodes they can be reached; from a
-/// CSIStorageCapacity.
+/// A CSIStorageCapacity: a driver's capacity for new volumes of one class, and the nodes that can access it.
 package struct VolumeRoom: Sendable, Hashable {
     var className: String
     /// The size of the largest volume that can be created; nil if it is unknown, which allows none.
@@ -157,7 +156,7 @@ package struct VolumeBook: Sendable {
     /// The number of scheduled pods that use each claim.
     private(set) var users: [String: Int] = [:]
 
-    /// The share of a driver's limit that a claim takes; nil if no driver attaches its volume.
+    /// Returns the attachment that a claim's volume needs, or nil if no CSI driver attaches the volume.
     func share(of claim: String) -> AttachedShare? {
         guard let found = claims[claim] else { return nil }
         if !found.volumeName.isEmpty { return volumes[found.volumeName]?.attachment }
