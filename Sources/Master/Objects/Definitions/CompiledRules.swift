@@ -48,6 +48,7 @@ struct CompiledRules: ValueRules {
         return Rule(tree: tree, program: made, message: message, usesOld: usesOld)
     }
 
+    /// Returns `text` without surrounding whitespace, or `other` if nothing remains.
     static func trimmed(_ text: String, or other: String) -> String {
         let kept = String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
         return kept.isEmpty && !other.isEmpty ? trimmed(other, or: "") : kept
@@ -59,6 +60,7 @@ struct CompiledRules: ValueRules {
         var causes: [StatusCause] = []
         for rule in rules where budget > 0 {
             if rule.usesOld && old == nil && !rule.isOldOptional { continue }
+            // Validation ratcheting: an unchanged value may violate a rule, unless the rule uses `oldSelf`.
             let mayFail = isUnchanged && !rule.usesOld
             if let cause = check(rule, value, old, mayFail, path, &budget) { causes.append(cause) }
         }

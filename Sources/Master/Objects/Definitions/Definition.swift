@@ -10,7 +10,7 @@ package enum Definition {
 
     package static func key(_ name: String) -> Key { StoreKey.object(resource, namespace: nil, name: name) }
 
-    /// The versions of an established definition; empty until its names are accepted.
+    /// Returns one resource for each version of a CRD, or none until the CRD is established.
     package static func resources(_ kv: KeyValue, _ shelf: SchemaShelf) -> [ResourceSchema] {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = DefinitionOutline.tree(stored),
             holds("Established", tree)

@@ -4,10 +4,11 @@ import API
 import Glibc
 
 enum DefinitionOutline {
-    /// Stored JSON has no spaces between tokens, and quotes within strings are escaped: these bytes begin a schema.
+    /// The bytes that begin a schema. A plain search finds them reliably, because stored JSON has no spaces between
+    /// tokens and quotes within strings are escaped.
     private static let mark = Array("\"openAPIV3Schema\":{".utf8)
 
-    /// The definition as a tree with a number in place of each schema. Equal schemas have equal numbers.
+    /// Parses the CRD with each schema replaced by a number. Equal schemas get equal numbers.
     static func tree(_ stored: StoredObject) -> JSON? {
         let (bytes, start) = stored.text
         var short: [UInt8] = []
@@ -27,7 +28,8 @@ enum DefinitionOutline {
         return Wire.parse(short[...])
     }
 
-    /// Searches for a byte of the mark that is rare in prose, then compares the others.
+    /// Returns the offset of the next `mark`. For speed, it searches for the mark's `V`, which is rare in descriptions,
+    /// and only then compares the other bytes.
     private static func next(in bytes: [UInt8], from start: Int) -> Int? {
         let rare = 8
         return bytes.withUnsafeBytes { raw -> Int? in

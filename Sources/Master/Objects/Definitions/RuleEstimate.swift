@@ -1,5 +1,6 @@
-// Checks the validation rules of a definition before it is stored: whether they compile, and their highest possible
-// cost for one object. The cost of a rule is multiplied by the number of times that its place can occur in an object.
+// Checks the CEL validation rules of a CRD before it is stored: they must compile, and their worst-case cost for one
+// object must be within the limits. A rule's estimated cost is multiplied by the number of values that it can apply to,
+// such as the `maxItems` of the list that contains it.
 import API
 import CEL
 

@@ -4,7 +4,8 @@ import API
 package enum Scale {
     package static let kind = GroupVersionKind("autoscaling", "v1", "Scale")
 
-    /// The Scale of an object; a definition says where a custom resource has its numbers.
+    /// Builds the Scale of an object. For a custom resource, the CRD gives the paths of the replica counts and the
+    /// selector.
     package static func of(_ object: JSON, _ resource: ResourceSchema) -> JSON {
         let paths = resource.custom?.traits.scale
         var metadata: JSON = [:]

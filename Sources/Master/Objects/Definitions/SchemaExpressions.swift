@@ -6,7 +6,8 @@ import CEL
 package struct SchemaExpressions: SchemaLanguage {
     package init() {}
 
-    /// The environment for pattern searches. CEL runs them, because its time is proportional to the text and limited.
+    /// The CEL environment in which patterns are matched. CEL's matcher is used because it runs in linear time and has
+    /// a cost limit.
     private static let texts = CELEnvironment.kubernetes.declaring("self", .string)
 
     private static func program(_ pattern: String) throws(CELCompileError) -> CELProgram {
@@ -36,7 +37,7 @@ package struct SchemaExpressions: SchemaLanguage {
 }
 
 private struct SearchedPattern: TextPattern {
-    /// Cost limit of a search, about 100 million steps. A search beyond it counts as no match.
+    /// The cost limit of one match, about 100 million steps. A text that exceeds the limit counts as not matching.
     static let costMax: UInt64 = 2_500_000
 
     let program: CELProgram

@@ -1,5 +1,5 @@
-// The names of resources in an encryption configuration: `secrets`, `deployments.apps`, and `*.apps`, `*.` and `*.*`
-// for all of a group, of the core group and of all groups. No I/O.
+// Parses and validates the resource names in an encryption configuration, such as `secrets` and `deployments.apps`. The
+// wildcards are `*.apps` for one group, `*.` for the core group and `*.*` for all groups. No I/O.
 import API
 
 enum EncryptedResources {
@@ -66,7 +66,7 @@ enum EncryptedResources {
 }
 
 extension EncryptionConfiguration {
-    /// The keys of a resource's objects begin so.
+    /// Returns the prefix of the storage keys of a resource's objects.
     static func storePrefix(_ resource: String) -> String {
         let name = EncryptedResources.Name(resource)
         if name.isEverything { return "/registry/" }
@@ -74,7 +74,8 @@ extension EncryptionConfiguration {
         return name.resource == "*" ? group : "\(group)\(name.resource)/"
     }
 
-    /// An entry that an earlier one with a wildcard hides.
+    /// Returns an error for the first resource that an earlier wildcard already covers, or nil if there is no such
+    /// resource.
     static func masked(_ entries: [Entry]) -> Problem? {
         var seen: Set<EncryptedResources.Name> = []
         for name in entries.flatMap(\.resources).map({ EncryptedResources.Name($0) }) {

@@ -8,9 +8,9 @@ import Raft
 import Synchronization
 
 package final class EncryptedStore: ReplicatedStore {
-    /// How long a new cluster's first Secrets wait for the members to agree on the entry format, which takes a second
-    /// or two. They wait because plaintext would stay in the log for a while. After one timeout, as with an older
-    /// master, nothing waits again.
+    /// How long the first encrypted writes of a new cluster wait until all members support encrypted values, which
+    /// takes a second or two. Without the wait, plaintext would enter the log. The wait happens only once: if it times
+    /// out, for example because of an older master, later writes do not wait.
     private static let agreementSecondsMax = 5
     private let store: any ReplicatedStore
     private let ring: Mutex<KeyRing>
@@ -24,7 +24,7 @@ package final class EncryptedStore: ReplicatedStore {
     /// The keys that are in use now.
     package var keys: KeyRing { ring.withLock { $0 } }
 
-    /// Takes another configuration from now on.
+    /// Replaces the keys for all later reads and writes.
     package func use(_ keys: KeyRing) { ring.withLock { $0 = keys } }
 
     package var opener: (any ValueOpener)? { keys }

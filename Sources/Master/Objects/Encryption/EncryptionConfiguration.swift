@@ -1,5 +1,6 @@
 // Parses the `EncryptionConfiguration` file, in kube-apiserver's format: which resources are encrypted, with which
-// providers and keys. Error messages match kube-apiserver's, except that none shows a key. No I/O.
+// providers and keys. Error messages are copied from kube-apiserver, including its typos, except that none shows a
+// secret key. No I/O.
 import API
 import KVCore
 
@@ -14,13 +15,14 @@ package struct EncryptionConfiguration: Sendable {
         package var prefix: [UInt8] { KeyValue.encryptedPrefix + Array("kms:v2:\(name):".utf8) }
     }
     package enum Provider: Sendable {
-        /// The first one encrypts.
+        /// An `aesgcm`, `aescbc` or `secretbox` provider. Its first key encrypts, and all its keys can decrypt.
         case keys([NamedKey])
         case plugin(Plugin)
-        /// Values are stored as they are.
+        /// The `identity` provider, which stores values unencrypted.
         case identity
     }
-    /// The first provider writes, all read.
+    /// One element of the file's `resources` list. Its first provider encrypts new values, and all its providers can
+    /// decrypt stored values.
     package struct Entry: Sendable {
         /// The resources, in forms such as `secrets`, `deployments.apps`, `*.`, `*.apps` and `*.*`.
         package var resources: [String]
@@ -28,7 +30,7 @@ package struct EncryptionConfiguration: Sendable {
     }
     package var entries: [Entry] = []
 
-    /// Why a file is refused.
+    /// The reason why a configuration file is invalid.
     package struct Problem: Error, Equatable, CustomStringConvertible {
         package let description: String
     }
@@ -49,6 +51,7 @@ package struct EncryptionConfiguration: Sendable {
         var issues = Issues()
         read(tree, &issues)
         if !issues.isEmpty { throw Problem(description: Self.joined(issues.list.map { "\($0.field): \($0.message)" })) }
+        // Reject a resource that has no effect because an earlier wildcard covers it.
         if let masked = Self.masked(entries) { throw masked }
     }
 
@@ -83,7 +86,7 @@ package struct EncryptionConfiguration: Sendable {
         var issues = Issues()
         shape.check(tree, at: .root, refusesUnknown: true, &issues)
         if issues.isEmpty { return }
-        // The value itself may be a key.
+        // Drop the invalid value from each message, because that value may be a secret key.
         let messages = issues.list.map { issue in
             let detail = issue.message.split(separator: ": ").last.map(String.init) ?? ""
             return detail == "unknown field" ? "unknown field \(Go.quote(issue.field))" : "\(issue.field) \(detail)"

@@ -1,12 +1,12 @@
-// Tracks which encryption keys all masters have. Each master records its keys' fingerprints in the store. A key that
-// some master lacks does not replace the current key and does not turn encryption on. So a new configuration can reach
-// the masters in any order, and none of them meets a value that it cannot decrypt.
+// Tracks which encryption keys every master has. Each master records the fingerprints of its keys in the store. While
+// any master lacks a key, that key neither replaces the current key nor turns encryption on. A new configuration can
+// therefore reach the masters in any order, and no master reads a value that it cannot decrypt.
 import API
 import KVCore
 
 package enum KeyAgreement {
     private static let prefix = "/tern/encryption/"
-    /// A record that is larger is none of ours.
+    /// The maximum size of a record. Larger values were not written by a master and are ignored.
     private static let recordBytesMax = 64 << 10
 
     private static func key(_ master: String) -> Key { Key(prefix + master) }
@@ -25,7 +25,8 @@ package enum KeyAgreement {
         masters.filter { view.get(key($0)) == nil }
     }
 
-    /// The fingerprints that each master lacks according to its record. Records of former masters do not count.
+    /// Returns, by master name, those of `fingerprints` that are missing from the master's record. Masters without a
+    /// readable record are left out.
     package static func lacking(
         _ fingerprints: Set<String>, among masters: [String], _ view: KVView
     ) -> [String: Set<String>] {

@@ -5,7 +5,7 @@ import API
 import KVCore
 
 package final class KeyRing: ValueOpener {
-    /// The provider of new values of all objects below a prefix.
+    /// Says how new values are encrypted under one prefix of storage keys.
     private struct Rule: Sendable {
         var prefix: [UInt8]
         /// Encrypts the values under this prefix; nil if they are stored unencrypted.
@@ -15,9 +15,9 @@ package final class KeyRing: ValueOpener {
     private let rules: [Rule]
     private let readers: [any ValueSealer]
 
-    /// `lacking` are the fingerprints of keys that some master does not have. Such a key is not used while another one
-    /// exists, or while nothing under a prefix is encrypted yet (`isBegun`). `plugin` creates the sealer of a KMS
-    /// provider.
+    /// Builds the ring from a configuration. `lacking` holds the fingerprints of the keys that some master does not
+    /// have. Such a key encrypts only as a last resort: if no other key is available and `isBegun` says that the prefix
+    /// already has encrypted values. `plugin` creates the sealer for a KMS provider.
     package init(
         _ configuration: EncryptionConfiguration, lacking: Set<String> = [],
         isBegun: (_ prefix: [UInt8]) -> Bool = { _ in true },
@@ -36,7 +36,7 @@ package final class KeyRing: ValueOpener {
             readers += providers.flatMap { $0 }
             for resource in entry.resources {
                 let prefix = Array(EncryptionConfiguration.storePrefix(resource).utf8)
-                // The first entry for a resource says how to write it, as in Kubernetes.
+                // If several entries name a resource, the first entry decides how it is encrypted, as in Kubernetes.
                 if rules.contains(where: { $0.prefix == prefix }) { continue }
                 let writers = Self.writers(providers)
                 var writer = writers.first { !lacking.contains($0.fingerprint) }
@@ -48,7 +48,8 @@ package final class KeyRing: ValueOpener {
         self.readers = readers
     }
 
-    /// The keys that may encrypt, the wanted one first; none if values are to be stored as they are.
+    /// Returns the keys that may encrypt, in order of preference. The list is empty if the first provider is
+    /// `identity`.
     private static func writers(_ providers: [[any ValueSealer]]) -> [any ValueSealer] {
         providers.first?.isEmpty == false ? providers.flatMap { $0 } : []
     }
@@ -65,18 +66,18 @@ package final class KeyRing: ValueOpener {
         return nil
     }
 
-    /// The value to store.
+    /// Returns the bytes to store for a value: encrypted if a rule applies to `key`, and otherwise unchanged.
     package func sealed(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
         guard let writer = writer(for: key) else { return value }
         return writer.prefix + (try writer.seal(value, at: key))
     }
 
-    /// Whether a provider of this value's prefix is configured.
+    /// Whether a configured key or plugin matches the prefix of this stored value.
     package func hasReader(of value: [UInt8]) -> Bool { readers.contains { value.starts(with: $0.prefix) } }
 
     package func open(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
         var problem: EncryptionError?
-        // Several providers may have a key of the same name.
+        // Try every matching key, because several providers may have keys with the same name.
         for reader in readers where value.starts(with: reader.prefix) {
             do throws(EncryptionError) { return try reader.open(value.dropFirst(reader.prefix.count), at: key) } catch {
                 problem = problem ?? error
@@ -85,6 +86,7 @@ package final class KeyRing: ValueOpener {
         throw problem ?? EncryptionError("no matching prefix found: no key \(Self.name(of: value)) is configured")
     }
 
+    /// Returns the record with its value decrypted, or unchanged if decryption fails.
     package func opened(_ record: KeyValue) -> KeyValue {
         do throws(EncryptionError) {
             var opened = record
@@ -95,13 +97,15 @@ package final class KeyRing: ValueOpener {
         }
     }
 
+    /// Whether the record is stored differently from a new value, and so needs to be rewritten.
     package func isStale(_ record: KeyValue) -> Bool {
         guard let writer = writer(for: record.key) else { return record.isEncrypted }
         let value = record.value
         return !value.starts(with: writer.prefix) || !writer.isCurrent(value.dropFirst(writer.prefix.count))
     }
 
-    /// The name that a stored value gives its key, as `aesgcm:v1:key1`; a damaged value may give any text.
+    /// Returns the quoted name of the key that encrypted a stored value, such as `"aesgcm:v1:key1"`. For a corrupt
+    /// value the result can be any text.
     package static func name(of value: [UInt8]) -> String {
         let rest = value.dropFirst(KeyValue.encryptedPrefix.count).prefix(nameBytesMax)
         let parts = rest.split(separator: UInt8(ascii: ":"), maxSplits: 3, omittingEmptySubsequences: false)
@@ -111,7 +115,7 @@ package final class KeyRing: ValueOpener {
     private static let nameBytesMax = 100
 }
 
-/// Stands for a KMS plugin in programs that cannot reach it.
+/// A placeholder for a KMS plugin, for programs that do not connect to plugins. Encryption and decryption always fail.
 package struct UnreachablePlugin: ValueSealer {
     package let prefix: [UInt8]
     package var fingerprint: String { String(decoding: prefix, as: UTF8.self) }

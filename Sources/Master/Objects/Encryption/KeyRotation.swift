@@ -4,12 +4,13 @@ import API
 import KVCore
 
 package enum KeyRotation {
-    /// Why a file is left as it is.
+    /// The reason why the configuration cannot be edited.
     package struct Problem: Error, Hashable, CustomStringConvertible {
         package let description: String
     }
 
-    /// Puts a new key before the others of each first provider. Returns the file and the key's name.
+    /// Generates a new key as the first key of each entry's first provider. Returns the edited file and the new key's
+    /// name.
     package static func withNewKey(_ file: JSON) throws(Problem) -> (file: JSON, name: String) {
         let name = "key\(number(file) + 1)"
         let entries = try file[list: "resources"].map { (entry) throws(Problem) in
@@ -47,8 +48,8 @@ package enum KeyRotation {
         return highest
     }
 
-    /// Leaves out the keys that no value needs, but never the first one of a provider. `used`: as `KeyRing.name` gives
-    /// them.
+    /// Removes the keys that no stored value uses, except the first key of each provider. `used` holds key names in the
+    /// form that `KeyRing.name(of:)` returns.
     package static func withoutUnused(_ file: JSON, used: Set<String>) -> (file: JSON, removed: [String]) {
         var removed: [String] = []
         let entries = file[list: "resources"].map { entry -> JSON in

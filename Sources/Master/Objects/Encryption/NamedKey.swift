@@ -7,12 +7,12 @@ import KVCore
 
 /// Encrypts and decrypts stored values under one prefix.
 package protocol ValueSealer: Sendable {
-    /// The beginning of each value of this sealer: `k8s:enc:aesgcm:v1:key1:`.
+    /// The prefix of every value that this sealer encrypts, such as `k8s:enc:aesgcm:v1:key1:`.
     var prefix: [UInt8] { get }
-    /// The part behind the prefix.
+    /// Encrypts the value of the storage key `key`. The result does not include `prefix`.
     func seal(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8]
     func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8]
-    /// Whether new values are still encrypted as this one.
+    /// Whether this stored value is encrypted in the same way as a new value would be.
     func isCurrent(_ sealed: ArraySlice<UInt8>) -> Bool
     /// An identifier that is equal on all masters that have the same key under this prefix. It reveals nothing about
     /// the key.
@@ -35,7 +35,7 @@ package struct NamedKey: ValueSealer {
     package let cipher: ValueCipher
     package let fingerprint: String
 
-    /// `secret` has one of the provider's sizes.
+    /// The length of `secret` must be one of the provider's `keySizes`.
     package init(_ provider: Provider, name: String, secret: [UInt8]) {
         prefix = KeyValue.encryptedPrefix + Array("\(provider.rawValue):v1:\(name):".utf8)
         cipher =

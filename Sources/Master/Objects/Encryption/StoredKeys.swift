@@ -9,7 +9,8 @@ package enum StoredKeys {
     /// A key counts as missing if none of this many values can be decrypted; a single value may just be corrupt.
     private static let triesMax = 32
 
-    /// The names of the keys that no value opens with.
+    /// Returns the names of the keys that stored values use but that this master cannot decrypt with. `open` returns
+    /// whether a record can be decrypted.
     package static func missing(_ view: KVView, _ open: (KeyValue) -> Bool) -> [String] {
         var tries: [String: Int] = [:]
         var found: Set<String> = []
@@ -23,7 +24,7 @@ package enum StoredKeys {
         return Set(tries.keys).subtracting(found).sorted()
     }
 
-    /// Whether a value below a prefix is encrypted.
+    /// Whether any value under the prefix is encrypted.
     package static func isBegun(_ prefix: [UInt8], _ view: KVView) -> Bool {
         var isFound = false
         view.forEachStored(.prefix(Key(prefix))) { record in
@@ -33,7 +34,7 @@ package enum StoredKeys {
         return isFound
     }
 
-    /// The values that are stored in another way than new ones, `limit` at most.
+    /// Returns the storage keys of up to `limit` values that are not encrypted as the current configuration demands.
     package static func stale(_ view: KVView, limit: Int, except known: Set<Key> = []) -> [Key] {
         guard view.allowsEncryptedValues, let opener = view.opener else { return [] }
         var keys: [Key] = []

@@ -1,5 +1,5 @@
-// The ciphers of stored values, byte for byte as kube-apiserver's providers `aesgcm`, `aescbc` and `secretbox` write
-// them. Pure but for the random nonce of each value.
+// The ciphers for stored values, with the same byte layout as kube-apiserver's providers `aesgcm`, `aescbc` and
+// `secretbox`. No I/O, except that each value gets a random nonce.
 import CSecretbox
 import Crypto
 import FoundationEssentials
@@ -13,14 +13,15 @@ package struct EncryptionError: Error, Hashable, Sendable, CustomStringConvertib
 
 /// A cipher with its key.
 package enum ValueCipher: Sendable {
-    /// Nonce (12 bytes), text, tag (16 bytes).
+    /// AES-GCM. Layout: nonce (12 bytes), ciphertext, tag (16 bytes).
     case gcm(SymmetricKey)
-    /// Initialization vector (16 bytes), text padded to blocks of 16 bytes. Nothing authenticates it.
+    /// AES-CBC, without authentication. Layout: initialization vector (16 bytes), ciphertext in blocks of 16 bytes.
     case cbc(SymmetricKey)
-    /// Nonce (24 bytes), tag (16 bytes), text.
+    /// NaCl secretbox. Layout: nonce (24 bytes), tag (16 bytes), ciphertext.
     case secretbox([UInt8])
 
-    /// Whether `context` is authenticated: decryption with another one fails.
+    /// Whether the cipher authenticates `context` as additional data, so that decryption with a different context
+    /// fails.
     var takesContext: Bool {
         if case .gcm = self { true } else { false }
     }
@@ -70,7 +71,7 @@ package enum ValueCipher: Sendable {
         }
     }
 
-    /// A tag, or a padded block.
+    /// The minimum size after the nonce: one authentication tag or one padded block.
     private var tailBytesMin: Int { 16 }
 
     private static func opened(_ sealed: [UInt8], nonce: [UInt8], _ key: [UInt8]) throws -> [UInt8] {

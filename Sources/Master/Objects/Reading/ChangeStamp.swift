@@ -11,7 +11,7 @@ package final class ChangeStamp: Sendable {
 
     package init(prefix: String) { self.prefix = prefix }
 
-    /// The revision of the last change; nil while the store is not followed, when nothing may be cached.
+    /// The revision of the last change. It is nil while the watch is not running; callers must not cache anything then.
     package var stamp: Int64? {
         let value = revision.load(ordering: .acquiring)
         return value < 0 ? nil : value

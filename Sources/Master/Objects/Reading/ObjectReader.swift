@@ -2,9 +2,9 @@
 // network.
 import API
 
-/// Reads objects from local memory, as complete trees (with apiVersion, kind and resourceVersion). `ViewReader`
-/// implements it over `Replica.view()`. It may lag, so the API server confirms with a ReadIndex any error that is based
-/// on it.
+/// Reads objects from local memory, as complete trees with apiVersion, kind and resourceVersion. `ViewReader`
+/// implements it over `Replica.view()`. The local state may lag behind the leader, so the API server does a ReadIndex
+/// before it returns an error that is based on such a read.
 package protocol ObjectReader: Sendable {
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON?
     func list(_ resource: GroupVersionResource, namespace: String?) -> [JSON]

@@ -8,7 +8,7 @@ import NIOCore
 import Synchronization
 
 package final class PodIndex: Sendable {
-    /// With more changed pods than this since the last request, all pods are read again.
+    /// If more pods than this change between two queries, the whole index is rebuilt.
     static let changedMax = 20_000
     static let prefix = StoreKey.prefix(.pods)
 
@@ -39,7 +39,7 @@ package final class PodIndex: Sendable {
     private struct State {
         /// The index; nil until it is built.
         var entries: Entries?
-        /// The number of times that the index was started again.
+        /// Increases whenever the index is reset, so that the result of an outdated build is discarded.
         var age = 0
         var store: (any ReplicatedStore)?
     }
@@ -78,7 +78,7 @@ package final class PodIndex: Sendable {
         }
     }
 
-    /// Reads all pods, in a task. Pods that change meanwhile are noted, and read at the next request.
+    /// Rebuilds the index from all pods in a background task. Pods that change meanwhile are reread at the next query.
     private func begin(_ store: any ReplicatedStore) {
         let age = state.withLock { state in
             state = State(age: state.age + 1, store: store)
@@ -110,7 +110,8 @@ package final class PodIndex: Sendable {
                 return (nil, store)
             }
             if !news.keys.isEmpty {
-                // The view is taken after the keys: a change is in the store's view before its event arrives.
+                // Take the view after the changed keys. A change reaches the view before its event arrives, so the view
+                // contains all these changes.
                 let view = store.view()
                 for key in news.keys {
                     let entry = view.get(key).flatMap { Self.entry($0, known: state.entries?.all[key]) }

@@ -2,7 +2,7 @@
 // reference none. No I/O.
 import API
 
-/// Names of secrets, config maps, claims for volumes and devices, and the account of one pod.
+/// The names of the Secrets, ConfigMaps, PersistentVolumeClaims, ResourceClaims and the ServiceAccount of one pod.
 package struct PodReferences: Sendable, Hashable {
     package var secrets: Set<String> = []
     package var configMaps: Set<String> = []
@@ -12,7 +12,7 @@ package struct PodReferences: Sendable, Hashable {
 
     package init() {}
 
-    /// `name` is the pod's own: the claims of its ephemeral volumes begin with it.
+    /// `name` is the pod's name, from which the claim names of its ephemeral volumes are derived.
     package init(spec: JSON, name: String) {
         account = spec["serviceAccountName"]?.string ?? ""
         for reference in spec["imagePullSecrets"]?.elements ?? [] { note(reference["name"], \.secrets) }

@@ -11,11 +11,11 @@ package final class StoreFollower: Sendable {
     package enum News: Sendable {
         /// The store's view shows every change up to this revision. Later changes will be delivered.
         case began(Revision)
-        /// The changes of one revision. Sent by the replica's thread, which must not wait.
+        /// The changes of one revision. They are delivered on the replica's thread, so the receiver must not block.
         case changed(Revision, [KVEvent])
         /// Every change up to this revision was delivered.
         case reached(Revision)
-        /// Changes may be missing until it begins again.
+        /// The watch has ended. Changes may be missed until the next `began`.
         case lost
     }
 
@@ -32,7 +32,8 @@ package final class StoreFollower: Sendable {
     private let tell: @Sendable (News) -> Void
     private let state = Mutex(State())
 
-    /// The follower lives as long as the store, or until `end`: `tell` should hold its owner weakly.
+    /// `tell` receives the notifications. It should capture its owner weakly, because the store retains the follower
+    /// until `end` is called.
     package init(
         _ store: any ReplicatedStore, prefix: String, on eventLoop: any EventLoop,
         tell: @escaping @Sendable (News) -> Void
@@ -43,7 +44,7 @@ package final class StoreFollower: Sendable {
         self.tell = tell
     }
 
-    /// Begins on this thread, and after a gap on the event loop.
+    /// Starts the watch on the calling thread. A restart after a gap runs on the event loop.
     package func start() {
         if state.withLock({ $0.isEnded }) { return }
         let start = store.view().revision
@@ -56,7 +57,7 @@ package final class StoreFollower: Sendable {
         if isEnded { store.cancel(watch) }
     }
 
-    /// Ends the subscription. News that are in progress may still arrive.
+    /// Cancels the watch. Notifications that are already being delivered may still arrive.
     package func end() {
         let watch = state.withLock { state in
             state.isEnded = true
@@ -69,11 +70,12 @@ package final class StoreFollower: Sendable {
         switch delivery {
         case .events(let revision, let events): tell(.changed(revision, events))
         case .progress(let revision): tell(.reached(revision))
-        // The store does not come back.
+        // The store has shut down, so the watch is not restarted.
         case .ended(.stopped): tell(.lost)
         case .compacted, .tooMany, .reset, .ended:
             tell(.lost)
-            // The pause begins on the event loop, after the work that the news put there.
+            // Start the retry timer from the event loop, so that it follows any work that the receiver queued there for
+            // `lost`.
             eventLoop.execute { [self] in
                 eventLoop.scheduleTask(in: Self.retryAfter) { self.start() }
             }

@@ -51,7 +51,7 @@ package final class TreeCache: Sendable {
     private struct Entry {
         var revision: Revision
         var apiVersion: String
-        /// The edition of the CRD, if the object is a custom resource.
+        /// For a custom resource, the UID and generation of its CRD. The tree is parsed again when they change.
         var edition: String?
         var tree: JSON
     }

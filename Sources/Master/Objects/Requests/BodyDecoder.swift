@@ -17,7 +17,8 @@ package struct BodyDecoder: Sendable {
 
     package let schema: SchemaTable
     package var validation: FieldValidation = .warn
-    /// Problems of the patch from which the trees to check were made.
+    /// Strict decoding problems that were found in a patch. They are reported together with those of the patched
+    /// object.
     package var problems: [String] = []
 
     package init(schema: SchemaTable, validation: FieldValidation = .warn, problems: [String] = []) {
@@ -26,7 +27,7 @@ package struct BodyDecoder: Sendable {
         self.problems = problems
     }
 
-    /// Duplicate keys, and the text that contains them.
+    /// The duplicate keys in a request body. `text` is the body if it is JSON, and empty for YAML.
     package struct Doubled {
         var keys: [String] = []
         var text: [UInt8] = []
@@ -43,13 +44,13 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// A tree checked against its definition.
+    /// A tree that has been checked against its schema, with the warnings for the client.
     package struct Decoded {
         package var object: JSON
         package var warnings: [String] = []
     }
 
-    /// Parses without a schema. `wanted` names the kind in messages.
+    /// Parses a body without checking it against a schema. `wanted` is the expected kind, for error messages.
     package func parse(_ body: ByteBuffer, contentType: String?, wanted: String) throws(StatusError) -> Raw {
         let bytes = Array(body.readableBytesView)
         let type = contentType.flatMap { MediaType($0)?.type } ?? "application/json"
@@ -95,7 +96,7 @@ package struct BodyDecoder: Sendable {
         return try check(raw.tree, as: kind, others: others, doubled: raw.doubled)
     }
 
-    /// Checks a tree: its kind, its fields, then defaults.
+    /// Checks a tree's kind and fields, and then applies the defaults.
     package func check(
         _ given: JSON, as kind: GroupVersionKind, others: [GroupVersionKind] = [], doubled: Doubled = Doubled()
     ) throws(StatusError) -> Decoded {
@@ -127,7 +128,7 @@ package struct BodyDecoder: Sendable {
         return Decoded(object: checked.object, warnings: validation == .warn ? Self.warnings(of: problems) : [])
     }
 
-    /// A custom resource: by the schema of its definition, which brings the defaults too.
+    /// Checks a custom resource against the schema of its CRD, which also applies the defaults.
     private func check(
         _ given: JSON, as kind: GroupVersionKind, _ custom: CustomKind, _ doubled: Doubled
     ) throws(StatusError) -> Decoded {
@@ -151,7 +152,8 @@ package struct BodyDecoder: Sendable {
         return try decoded(checked, kind, doubled)
     }
 
-    /// The warnings for these problems. Duplicate keys in YAML form one error, but a warning for each line.
+    /// Turns decoding problems into warnings. The single problem that lists a YAML body's duplicate keys becomes one
+    /// warning per line.
     package static func warnings(of problems: [String]) -> [String] {
         problems.flatMap { problem -> [String] in
             for prefix in ["error converting YAML to JSON: ", ""] {

@@ -5,7 +5,7 @@ import API
 package enum Identity {
     /// A random UUID, version 4.
     package static func uid() -> String {
-        // Each random number costs a system call, and every request needs such an ID.
+        // Use only two random numbers, because each costs a system call and every request needs a UID.
         let high = UInt64.random(in: 0 ... .max) & ~0xf000 | 0x4000
         let low = UInt64.random(in: 0 ... .max) & ~(0b11 << 62) | 0b10 << 62
         return String(unsafeUninitializedCapacity: 36) { text in
@@ -27,7 +27,8 @@ package enum Identity {
     static let generatedNameBytesMax = 63
     static let suffixBytes = 5
 
-    /// `generateName` with five random characters; the base is cut where the name would be too long.
+    /// Appends five random characters to a `generateName` prefix. The prefix is truncated to keep the name within 63
+    /// bytes.
     package static func name(from base: String) -> String {
         let kept = base.utf8.prefix(generatedNameBytesMax - suffixBytes)
         let suffix = (0..<suffixBytes).map { _ in nameAlphabet.randomElement() ?? UInt8(ascii: "x") }

@@ -1,5 +1,6 @@
-// Content negotiation: which encoding a body has, which encoding and form (object, Table, metadata only) an answer
-// gets. No I/O. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
+// Content negotiation: determines the encoding of a request body, and the encoding and form (object, Table or metadata
+// only) of the response. No I/O. JSON is preferred whenever the client accepts it, because objects are stored as JSON
+// and need no conversion.
 
 /// One media type with its parameters, as in `Accept` and `Content-Type`.
 package struct MediaType: Sendable, Hashable {
@@ -9,7 +10,7 @@ package struct MediaType: Sendable, Hashable {
     var quality: Int = 1000
 
     package init?(_ text: some StringProtocol) {
-        // Most headers are one of these, and Swift splits text slowly.
+        // Fast path: most headers are exactly one of the supported media types, and splitting a Swift string is slow.
         if let plain = Encoding.mediaTypes.first(where: { $0.utf8.elementsEqual(text.utf8) }) {
             (type, parameters) = (plain, [:])
             return
@@ -83,7 +84,7 @@ package enum Form: Sendable, Hashable {
     }
 }
 
-/// The form and encoding of an answer.
+/// The form and encoding of a response.
 package struct Representation: Sendable, Hashable {
     package var encoding: Encoding = .json
     package var form: Form = .object
@@ -100,17 +101,18 @@ package struct Representation: Sendable, Hashable {
     package enum Refusal: Error, Hashable {
         /// No clause names a media type that is served.
         case noMediaType
-        /// The media types are served, the asked `as=` is not.
+        /// A media type is supported, but the form that its `as=` parameter requests is not.
         case noForm
     }
 
-    /// The headers of most clients, which all mean whole objects as JSON: they need not be parsed each time.
+    /// The Accept headers that most clients send. All of them select whole objects as JSON, so they need no parsing.
     private static let jsonHeaders = [
         "application/json, */*", "application/json", "application/vnd.kubernetes.protobuf, */*",
         "application/vnd.kubernetes.protobuf,application/json", "*/*"
     ]
 
-    /// The first clause that can be served. Whole objects are protobuf only where no clause takes them as JSON.
+    /// Chooses the first clause of the Accept header that can be served. For whole objects and Tables, a later JSON or
+    /// YAML clause of the same form is preferred to protobuf.
     package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
         if jsonHeaders.contains(accept) { return Representation() }

@@ -9,14 +9,14 @@ extension JSON {
     /// The elements of a list member; none when it is absent.
     package subscript(list key: String) -> [JSON] { self[key]?.elements ?? [] }
 
-    /// Whether a member is there and not null, as a pointer of upstream's types that is set.
+    /// Whether a member is present and not null, like a non-nil pointer in Kubernetes' Go types.
     package func has(_ key: String) -> Bool { self[key].map { !$0.isNull } ?? false }
 
     /// The members of a map in the order of their names.
     package var sortedMembers: [JSONObject.Member] { (object?.members ?? []).sorted { $0.key < $1.key } }
 }
 
-// Structures in error messages.
+// Formatting of structs for error messages.
 extension JSON {
     /// The value as Kubernetes prints a struct without JSON tags: every field, under its Go name. The fields in `texts`
     /// are strings, which print as empty instead of null.
@@ -55,7 +55,7 @@ extension Issues {
         if object[text: member].isEmpty { required(path[member]) }
     }
 
-    /// A string member that must be one of a few values.
+    /// Requires a string field with one of the supported values.
     package mutating func needOneOf(_ object: JSON, _ member: String, _ supported: [String], at path: FieldPath) {
         if object[text: member].isEmpty {
             required(path[member])
@@ -69,7 +69,7 @@ extension Issues {
         invalid(path, value, "must be greater than zero")
     }
 
-    /// A relative path that stays below its start.
+    /// Requires a relative path without `..` components.
     package mutating func descending(_ path: FieldPath, _ text: String) {
         if text.hasPrefix("/") { invalid(path, .string(text), "must be a relative path") }
         noBacksteps(path, text)

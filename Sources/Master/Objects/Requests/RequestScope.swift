@@ -3,14 +3,14 @@
 package enum RequestScope {
     @TaskLocal package static var auditID: String?
     @TaskLocal package static var times: WriteTimes?
-    /// The notes of the current request; nil if it is not audited.
+    /// The receiver of the current request's audit annotations; nil if the request is not audited.
     @TaskLocal package static var notes: RequestNotes?
 
     package static func annotate(_ key: String, _ value: @autoclosure () -> String) { notes?.add(key, value()) }
 }
 
-/// Annotations for the event of a request in the audit log. A class, since a release build of Swift 6.3 crashes when a
-/// task-local value is a function.
+/// Adds annotations to a request's audit event. The closure is wrapped in a class because a release build of Swift 6.3
+/// crashes when a task-local value is a function.
 package final class RequestNotes: Sendable {
     private let record: @Sendable (_ key: String, _ value: String) -> Void
 

@@ -16,7 +16,7 @@ package struct UserInfo: Sendable, Hashable {
     }
 
     package static let anonymous = UserInfo(name: "system:anonymous", groups: ["system:unauthenticated"])
-    /// The master's own loops and bootstrap.
+    /// The identity with which the master calls its own API, for its controllers and for bootstrapping.
     package static let loopback = UserInfo(name: "system:apiserver", groups: ["system:masters", "system:authenticated"])
 }
 
@@ -36,8 +36,8 @@ extension UserInfo {
 /// A request in the terms that RBAC, admission and audit use.
 package struct RequestAttributes: Sendable, Hashable {
     package var user: UserInfo
-    /// `get list watch create update patch delete deletecollection` (also `proxy`-like verbs as upstream maps them), or
-    /// the lower-cased method of a non-resource URL.
+    /// The API verb, such as `get`, `list`, `watch` or `deletecollection`. For a non-resource URL it is the HTTP method
+    /// in lower case.
     package var verb: String
     package var isResourceRequest: Bool
     package var group: String

@@ -21,9 +21,9 @@ package struct WriteRequest: Sendable {
     package var fieldManager: String = ""
     /// Warnings for the client, each becomes a `Warning: 299` header.
     package var warnings: [String] = []
-    /// More guards and writes that belong into the same transaction (service IP and node port allocation, a Namespace's
-    /// revision, ...).
+    /// Extra conditions for the write's transaction, such as the revision of the Namespace or of an allocation record.
     package var guards: [Compare] = []
+    /// Extra writes in the same transaction, such as the allocation of a Service's IP address or node port.
     package var effects: [Op] = []
 
     package init(
@@ -44,7 +44,7 @@ package struct WriteRequest: Sendable {
 package typealias FieldError = StatusCause
 
 extension WriteRequest {
-    /// Whether this is the object itself of a core resource.
+    /// Whether the request is for this resource of the core group, and not for a subresource.
     package func isCore(_ resource: String) -> Bool {
         attributes.group.isEmpty && attributes.resource == resource && attributes.subresource.isEmpty
     }
@@ -67,7 +67,7 @@ extension WriteRequest {
         return name.isEmpty && operation == .create ? "Unknown" : name
     }
 
-    /// Whether the server has made the object's name out of the client's prefix.
+    /// Whether the server generated the object's name from `generateName`.
     package var hasMadeName: Bool {
         guard operation == .create, attributes.name.isEmpty else { return false }
         let prefix = object["metadata", "generateName"]?.string ?? ""

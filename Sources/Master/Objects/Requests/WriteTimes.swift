@@ -19,7 +19,7 @@ package final class WriteTimes: Sendable {
 
     /// The time at which the request began, in seconds since 1970.
     package let began = Timestamp.nowSeconds()
-    /// The client's trace continues with this span; nil if the client sent no context, or requests are not traced.
+    /// The span that continues the client's trace; nil if the client sent no trace context or tracing is off.
     package let context: TraceContext?
     private let state = Mutex(Marks())
 

@@ -6,7 +6,7 @@ import KVReplica
 
 /// The meaning of `resourceVersion` and `resourceVersionMatch`.
 package enum Freshness: Sendable, Hashable {
-    /// Everything acknowledged before the request.
+    /// The read must include every write that was acknowledged before the request.
     case linearizable
     /// The state in memory, however old it is.
     case any
@@ -36,10 +36,11 @@ package struct ReadView: Sendable {
 }
 
 extension ReplicatedStore {
-    /// Calls `done` once, on this thread or on the store's.
+    /// Gets a view with the requested freshness. `done` is called once, on this thread or on the store's thread.
     package func read(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
         guard freshness != .linearizable, isQuarantined else { return readHere(freshness, done) }
-        // The barrier ends when the leader has sent a state, or fails when there is no leader.
+        // A quarantined member must not serve its own state. The barrier succeeds once the leader has sent a snapshot,
+        // and fails if there is no leader.
         barrier { outcome in
             switch outcome {
             case .success: readHere(freshness, done)

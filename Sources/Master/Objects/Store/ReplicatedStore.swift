@@ -9,13 +9,13 @@ import Raft
 /// The replicated store as the API server sees it.
 package protocol ReplicatedStore: Sendable {
     func propose(_ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void)
-    /// ReadIndex: afterwards `view()` holds everything that was acknowledged before the call.
+    /// Does a ReadIndex. After it succeeds, `view()` contains every write that was acknowledged before the call.
     func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void)
     func view() -> KVView
     func view(at revision: Revision) throws(ReadError) -> KVView
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID
     func cancel(_ watch: WatchID)
-    /// A new lease: keys written under it are deleted when it expires in log time.
+    /// Creates a lease. Keys that are attached to the lease are deleted when it expires.
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID
     /// The time since which no leader has been known; nil while there is one.
     var leaderlessSince: ContinuousClock.Instant? { get }
@@ -27,15 +27,15 @@ package protocol ReplicatedStore: Sendable {
     var isQuarantined: Bool { get }
     /// Whether writes that make the state grow are refused for lack of space.
     var refusesGrowth: Bool { get }
-    /// Decrypts stored values; nil if none are encrypted.
+    /// Decrypts stored values; nil if the store has no encryption.
     var opener: (any ValueOpener)? { get }
-    /// The transaction with those values encrypted that the configuration names.
+    /// Returns the transaction with its values encrypted as the encryption configuration demands.
     func sealed(_ txn: Txn) async throws(StatusError) -> Txn
     /// Encrypts one value, if the configuration says so for its key.
     func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8]
 }
 
-/// A store without encryption.
+/// The default implementations, for a store without encryption.
 extension ReplicatedStore {
     package var opener: (any ValueOpener)? { nil }
     package func sealed(_ txn: Txn) async throws(StatusError) -> Txn { txn }
@@ -65,9 +65,10 @@ extension ReplicatedStore {
     }
 }
 
-/// Turns errors of the store into answers to clients.
+/// Converts the store's errors to API errors.
 package enum StoreRefusal {
-    /// The error without a leader. Nothing was proposed or read, so the client may try another master.
+    /// The error for a request that found no leader. Nothing was proposed or read, so the client may try another
+    /// master.
     private static var noLeader: StatusError {
         var error = Status.serviceUnavailable("no leader: the control plane has no quorum now; nothing was written")
         error.isUnexecuted = true

@@ -45,7 +45,7 @@ enum AutoscalerConversion {
         var annotations = given.annotations
         func take(_ name: String) -> JSON? {
             guard let text = annotations.removeValue(forKey: prefix + name) else { return nil }
-            // An annotation that is no valid JSON is dropped, as Kubernetes does.
+            // An annotation that is not valid JSON is dropped, as in Kubernetes.
             do { return try JSON.parse(text) } catch { return nil }
         }
         var metrics = (take("metrics")?.elements ?? []).map { newMetric($0, "target") }

@@ -3,19 +3,19 @@
 import API
 
 package enum StoredForm {
-    /// Whether stored bytes are not a version's own: they cannot be served unparsed then.
+    /// Whether this version differs from the storage version, so that stored objects must be parsed and converted.
     static func isConverted(_ kind: GroupVersionKind) -> Bool {
         kind.group == EventConversion.group || (kind.group == AutoscalerConversion.group && kind.version == "v1")
     }
 
-    /// A stored tree as the kind's version shows it.
+    /// Converts a stored object to the version of `kind`.
     package static func shown(_ tree: JSON, as kind: GroupVersionKind) -> JSON {
         guard isConverted(kind) else { return tree }
         return kind.group == EventConversion.group
             ? EventConversion.fromCore(tree) : AutoscalerConversion.toFirst(tree)
     }
 
-    /// The form in which an object of any version is stored.
+    /// Converts an object of any version to its storage version.
     package static func kept(_ object: JSON) -> JSON {
         let kind = GroupVersionKind(apiVersion: object.apiVersion, kind: object.kind)
         guard isConverted(kind) else { return object }

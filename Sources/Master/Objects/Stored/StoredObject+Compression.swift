@@ -1,21 +1,22 @@
-// Stored values with compressed JSON. Definitions of custom resources are large, mostly prose, and rarely read: a
-// compressed one takes about an eighth of the space in memory, in the log and on disk. Members that are older than the
-// format cannot read it, so it is written only once the store allows it. Damaged JSON is expanded to zeros, which no
-// reader takes for an object. No I/O.
+// The storage format with compressed JSON, for CustomResourceDefinitions. They are large, mostly prose and rarely read,
+// and compression shrinks them to about an eighth in memory, in the log and on disk. Older members cannot read the
+// format, so it is written only once the store allows it. Corrupt data expands to zero bytes, which never parse as an
+// object. No I/O.
 import CDeflate
 import KVCore
 
 extension StoredObject {
-    /// The format and the size of the JSON (4 bytes LE); the header of an uncompressed value follows.
+    /// The size of the header: the format (1 byte) and the JSON's uncompressed size (4 bytes, little-endian). The
+    /// header of the uncompressed value follows it.
     static let compressedHeaderBytes = 5
     /// The size from which JSON is compressed; smaller values are not worth the time.
     private static let compressedTextBytesMin = 2 << 10
-    /// Bounds the memory that a damaged value can ask for.
+    /// The maximum uncompressed size, which keeps a corrupt header from causing a huge allocation.
     static let compressedTextBytesMax = 16 << 20
 
     var isCompressed: Bool { bytes[0] == Self.compressedFormat }
 
-    /// The JSON, and where it begins in these bytes.
+    /// The bytes that contain the uncompressed JSON, and the offset at which it begins.
     var text: (bytes: [UInt8], start: Int) { isCompressed ? (expanded, 0) : (bytes, start) }
 
     private var expanded: [UInt8] {
@@ -28,7 +29,7 @@ extension StoredObject {
         }
     }
 
-    /// The same value with compressed JSON, if that makes it smaller.
+    /// Returns the value with its JSON compressed, or unchanged if compression does not make it smaller.
     package static func compressed(_ value: [UInt8]) -> [UInt8] {
         guard let object = StoredObject(value, revision: .zero), !object.isCompressed,
             (compressedTextBytesMin...compressedTextBytesMax).contains(object.textBytes)

@@ -1,10 +1,10 @@
-// Single members of a stored object, found without parsing the rest: the text of `spec`, the labels, one annotation.
-// Stored JSON is written by `encode` alone, so that it has no spaces between tokens. Damaged text gives nil, never a
-// trap.
+// Reads single fields of a stored object, such as `spec`, the labels or one annotation, without parsing the rest. It
+// relies on `encode`, which writes all stored JSON without spaces between tokens. Corrupt JSON gives nil and never
+// traps.
 import API
 
 extension StoredObject {
-    /// The text of a member beside metadata, e.g. of `spec`.
+    /// The JSON text of a top-level member other than `metadata`, such as `spec`.
     package func member(_ name: StaticString) -> ArraySlice<UInt8>? {
         let (bytes, start) = text
         return Self.value(of: name, after: start + metadataEnd, in: bytes).map { Self.text(ofValueAt: $0, in: bytes) }
@@ -29,8 +29,8 @@ extension StoredObject {
         bytes[start..<end(ofValueAt: start, in: bytes)]
     }
 
-    /// The offset of a member's value. `start` is that of the object's opening brace, or of a comma between its
-    /// members.
+    /// Returns the offset of the value of the member `name`. The search begins at `start`, which must be the offset of
+    /// the object's opening brace or of a comma between its members.
     static func value(of name: StaticString, after start: Int, in bytes: [UInt8]) -> Int? {
         let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         var at = start

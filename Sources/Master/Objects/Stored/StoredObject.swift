@@ -5,13 +5,14 @@ import API
 import KVCore
 import NIOCore
 
-/// A stored value and the fields of its header.
+/// A stored value and the fields of its header. There are three formats.
 ///
-/// Layout: format (1 byte), slot (4 bytes LE), end of metadata (4 bytes LE), then JSON that begins `{"metadata":{`. In
-/// the second format, which custom resources have, the name of the version that the object is in stands before the
-/// JSON, with its length (1 byte). Both offsets count from the JSON's first byte; at the slot `,"resourceVersion":"N"`
-/// is spliced in; the end of metadata is that of its closing brace. The third format holds a value of the others with
-/// compressed JSON (`StoredObject+Compression`).
+/// Format 1 has the format number (1 byte), `slot` and `metadataEnd` (4 bytes each, little-endian), and then JSON that
+/// begins with `{"metadata":{`.
+///
+/// Format 2, for custom resources, adds the object's API version before the JSON, prefixed by its length (1 byte).
+///
+/// Format 3 wraps one of the other formats and compresses its JSON; see `StoredObject+Compression`.
 package struct StoredObject: Sendable {
     static let format: UInt8 = 1
     static let versionedFormat: UInt8 = 2
@@ -29,7 +30,9 @@ package struct StoredObject: Sendable {
     package let version: String
     /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
+    /// The offset within the JSON at which `,"resourceVersion":"N"` is inserted for a response.
     let slot: Int
+    /// The offset within the JSON just after the closing brace of `metadata`.
     let metadataEnd: Int
     package let revision: Revision
 
@@ -58,7 +61,7 @@ package struct StoredObject: Sendable {
         self.revision = revision
     }
 
-    /// Whether the JSON of a stored value is in it as text.
+    /// Whether a stored value contains its JSON as plain text, neither compressed nor encrypted.
     package static func isPlainText(_ value: [UInt8]) -> Bool {
         value.first == format || value.first == versionedFormat
     }
@@ -67,11 +70,11 @@ package struct StoredObject: Sendable {
         Int(value[at]) | Int(value[at + 1]) << 8 | Int(value[at + 2]) << 16 | Int(value[at + 3]) << 24
     }
 
-    /// The maximum number of bytes that `write` adds to the stored ones.
+    /// The maximum number of bytes that inserting the resourceVersion adds.
     package static let spliceBytesMax = 48
 
-    /// Writes the object's members after an opening brace that the caller wrote (with its kind, or alone):
-    /// `"metadata":{...},...}`.
+    /// Writes `"metadata":{...},...}`. The caller must already have written the opening brace and any members before
+    /// these.
     package func writeMembers(into buffer: inout ByteBuffer, revision: Revision? = nil) {
         let (bytes, start) = text
         bytes.withUnsafeBytes { raw in
@@ -95,7 +98,7 @@ package struct StoredObject: Sendable {
         }
     }
 
-    /// The metadata's own text, to read labels from without parsing the rest.
+    /// The JSON text of the metadata, without the resourceVersion.
     package var metadataBytes: ArraySlice<UInt8> {
         let (bytes, start) = text
         return bytes[(start + Self.metadataStart)..<(start + metadataEnd)]
@@ -126,6 +129,7 @@ package struct StoredObject: Sendable {
 }
 
 extension StoredObject {
+    /// The order of the metadata's members in stored JSON. The empty string marks the position of the resourceVersion.
     private static let metadataOrder = [
         "name", "generateName", "namespace", "uid", "", "generation", "creationTimestamp", "deletionTimestamp",
         "deletionGracePeriodSeconds",
@@ -134,8 +138,8 @@ extension StoredObject {
     /// The order of the metadata's members in responses.
     package static let answerOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
 
-    /// The value to store for an object; selfLink and resourceVersion are not kept. `version`: that of a custom
-    /// resource.
+    /// Encodes an object for storage, without its selfLink and resourceVersion. Pass `version` only for a custom
+    /// resource, whose API version is stored with it.
     package static func encode(_ given: JSON, version: String? = nil) -> [UInt8] {
         let object = StoredForm.kept(given)
         var out: [UInt8] = [format, 0, 0, 0, 0, 0, 0, 0, 0]
@@ -159,7 +163,7 @@ extension StoredObject {
         return out
     }
 
-    /// Returns the place of the slot.
+    /// Appends the metadata as JSON. Returns the offset in `out` at which the resourceVersion belongs.
     private static func appendMetadata(_ metadata: JSONObject, to out: inout [UInt8]) -> Int {
         out.append(UInt8(ascii: "{"))
         var slot = 0
@@ -184,7 +188,7 @@ extension StoredObject {
 }
 
 extension Int64 {
-    /// The digits of a number, without a String.
+    /// Calls `body` with the number's decimal digits, without allocating a String.
     func withDecimalDigits(_ body: (UnsafeRawBufferPointer) -> Void) {
         var digits: (UInt64, UInt64, UInt64) = (0, 0, 0)
         withUnsafeMutableBytes(of: &digits) { raw in

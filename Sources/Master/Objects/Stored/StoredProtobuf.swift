@@ -29,7 +29,7 @@ package struct StoredProtobuf {
         schema = found
     }
 
-    /// The envelope of one object. `revision` replaces the object's own.
+    /// Encodes one object in the protobuf envelope. If given, `revision` is used as its resourceVersion.
     package func object(_ stored: StoredObject, revision: Revision? = nil) -> ByteBuffer? {
         guard resource.isServedAsStored(stored) else { return nil }
         var transcoder = ProtobufTranscoder(schema, in: table)
@@ -43,12 +43,13 @@ package struct StoredProtobuf {
         return buffer
     }
 
-    /// The envelope of a list. `storedBytes`, the size of all objects, is the memory that is reserved.
+    /// Encodes a list in the protobuf envelope. `storedBytes` is the total size of the objects, for sizing the buffer.
     package func list(_ objects: some Sequence<StoredObject>, storedBytes: Int, metadata: JSON) -> ByteBuffer? {
         // `PartialObjectMetadataList` of `v1beta1` has the two fields in the other order.
         let (metadataField, itemField): (UInt32, UInt32) = metadataVersion == "v1beta1" ? (2, 1) : (1, 2)
         var head = head(metadataVersion == nil ? resource.listKind : "PartialObjectMetadataList")
-        // The head ends with the length of the body, so it is written last, into the end of this room.
+        // The header ends with the body's length, which is not known yet. Leave space for the header, and write it
+        // last, directly before the body.
         let room = head.count + ProtobufEnvelope.bodyHeadBytesMax
         var buffer = ByteBuffer()
         buffer.reserveCapacity(room + storedBytes + 512)

@@ -8,7 +8,8 @@ package enum StoredTerms {
     private static let pods = Array(StoreKey.prefix(.pods).utf8)
     private static let events = Array(StoreKey.prefix(.events).utf8)
 
-    /// The name of the stored member that a field of a selector means, if objects have it as a term.
+    /// Returns the JSON member name under which a field selector's field is indexed, or nil if the field is not
+    /// indexed.
     package static func member(of field: String, in resource: GroupVersionResource) -> String? {
         switch (resource.stored.group, resource.resource, field) {
         case ("", "pods", "spec.nodeName"): "nodeName"
@@ -18,7 +19,7 @@ package enum StoredTerms {
         }
     }
 
-    /// The terms of a record. Encrypted and compressed values may have any.
+    /// Builds the Bloom filter of a record. An encrypted or compressed value gets a filter that matches everything.
     package static func signature(_ record: KeyValue) -> Signature {
         guard StoredObject.isPlainText(record.value), let object = StoredObject(record.value, revision: .zero) else {
             return .everything
@@ -49,7 +50,7 @@ extension StoredObject {
         guard let object = Self.value(of: owner, after: start + metadataEnd, in: bytes),
             let value = Self.value(of: name, after: object, in: bytes)
         else { return }
-        // Two quotes and a colon stand around the name.
+        // The term starts at the member's name, which is followed by a colon and enclosed in two quotes.
         signature.insert(bytes[(value - name.utf8CodeUnitCount - 3)..<Self.end(ofValueAt: value, in: bytes)])
     }
 }
