@@ -10,7 +10,7 @@ package final class ControllerGroup: Sendable {
         var task: Task<Void, Never>?
         var number = 0
     }
-    /// For other duties of the leading master, too.
+    /// The controllers' caches. Other tasks of the leading master read them too.
     package let caches: Caches
     private let collector: GarbageCollector
     private let loops: Controllers
@@ -18,7 +18,7 @@ package final class ControllerGroup: Sendable {
     private let recorder: EventRecorder
     private let term = Mutex(Term())
 
-    /// The caches read through `client`. It carries no fence, so nothing is written through it.
+    /// `client` is used only to fill the caches. Writes use the client that is passed to `activate`.
     package init(client: any ObjectClient, options: ControllerOptions) {
         caches = Caches(client)
         collector = GarbageCollector(client, options.served)
@@ -27,7 +27,7 @@ package final class ControllerGroup: Sendable {
         self.options = options
     }
 
-    /// The work of each controller's queue on this master.
+    /// The statistics of each controller's work queue on this master.
     package var queues: [(name: String, queue: QueueFigures)] { loops.figures }
 
     /// Begins to fill the caches.
@@ -43,11 +43,12 @@ package final class ControllerGroup: Sendable {
         collector.stop()
     }
 
-    /// This master leads: acts through `client`, which carries the fence of this term. Returns at once.
+    /// Starts the controllers in the background when this master becomes the leader. They write through `client`, whose
+    /// writes are valid only in the current Raft term.
     package func activate(client: any ObjectClient) {
         let leader = ActingLeader(
             client: client, recorder: recorder, component: "", now: options.now, measure: options.measure)
-        // The second one shows who works with the cloud provider.
+        // The Lease `cloud-controller-manager` shows which master runs the cloud controller.
         let names = ["kube-controller-manager"] + (options.cloud == nil ? [] : ["cloud-controller-manager"])
         let leases = names.map { LeaderLease(name: $0, holder: options.identity, now: options.now) }
         term.withLock { term in
@@ -58,7 +59,7 @@ package final class ControllerGroup: Sendable {
         }
     }
 
-    /// This master no longer leads.
+    /// Stops the controllers when this master loses leadership. The caches keep running.
     package func deactivate() {
         term.withLock { term in
             term.task?.cancel()

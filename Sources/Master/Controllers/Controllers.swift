@@ -4,7 +4,7 @@ import API
 
 /// Starts and stops the controllers' loops with leadership.
 final class Controllers: Sendable {
-    /// An area that is missing here does nothing; `Tests/ArchitectureTests` names it.
+    /// All controller areas. An area that is not listed here never runs; `Tests/ArchitectureTests` checks for that.
     private static let areas: [any ControllerArea.Type] = [
         WorkloadLoops.self, StatefulLoops.self, BatchLoops.self, DisruptionLoops.self, AutoscalerLoops.self,
         ServiceLoops.self, ServiceAddressLoops.self, NodeLoops.self, StorageLoops.self, AttachLoop.self, QuotaLoop.self,
@@ -27,10 +27,10 @@ final class Controllers: Sendable {
         }
     }
 
-    /// By the controllers' names.
+    /// The statistics of each work queue, with the name of its controller.
     var figures: [(name: String, queue: QueueFigures)] { (loops + [garbage]).map { ($0.name, $0.figures) } }
 
-    /// Connects changes to keys.
+    /// Registers the cache handlers that enqueue keys when objects change.
     func connect() {
         for area in areas { area.connect() }
         collector.start { [garbage] in garbage.enqueue($0) }

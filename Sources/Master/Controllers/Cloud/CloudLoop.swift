@@ -8,7 +8,7 @@ struct CloudLoop: ControllerArea {
     private static let everything = "all"
     private static let roundMilliseconds: Int64 = 10_000
     private let caches: Caches
-    /// nil: there is no cloud provider.
+    /// The control loop; nil if no cloud provider is configured.
     private let loop: Loop?
 
     init(_ setup: ControllerSetup) {
@@ -24,7 +24,7 @@ struct CloudLoop: ControllerArea {
                 }
             ) { _, leader in
                 var performed = await CloudRound(provider: provider, caches: caches, leader: leader).run(given)
-                // Objects that have changed since are looked at in the next round.
+                // A conflict needs no retry, because the next round sees the changed object.
                 performed.failures.removeAll { $0.error.isConflict }
                 performed.again = Self.roundMilliseconds
                 return performed
@@ -50,7 +50,8 @@ private struct CloudRound {
     let caches: Caches
     let leader: ActingLeader
 
-    /// `given`: addresses that this term gave out and that the cache of Services may not show yet.
+    /// `given` holds, by Service key, the addresses that this leader has assigned. The cache of Services may not show
+    /// them yet.
     func run(_ given: Shared<[String: [String]]>) async -> Performed {
         var all = Performed()
         let nodes = caches.nodes.all

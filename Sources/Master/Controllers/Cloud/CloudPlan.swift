@@ -6,7 +6,7 @@ import API
 package enum CloudPlan {
     static let uninitialized = "node.cloudprovider.kubernetes.io/uninitialized"
     static let shutdown = "node.cloudprovider.kubernetes.io/shutdown"
-    /// Kept on a service until its balancer is gone.
+    /// The finalizer that keeps a Service until its load balancer has been deleted.
     static let finalizer = "service.kubernetes.io/load-balancer-cleanup"
 
     package static func node(_ node: NodeView, _ answer: CloudAnswer) -> [Change] {
@@ -17,7 +17,7 @@ package enum CloudPlan {
         }
     }
 
-    /// Deletes only the observed version: a node that is still alive will have posted a new status.
+    /// Deletes the Node, but only in the observed version, so that a node that has posted a new status is kept.
     private static func removal(_ node: NodeView) -> [Change] {
         let text = "Deleting node \(node.name) because it does not exist in the cloud provider"
         return [
@@ -55,25 +55,25 @@ package enum CloudPlan {
         return .patch(.nodes, node.target, subresource: "status", .strategic, ["status": ["addresses": wanted]])
     }
 
-    /// Whether a node says to the provider what it said before.
+    /// Whether two versions of a Node are equal in all fields that matter to the cloud provider.
     static func isSame(_ old: NodeView, _ new: NodeView) -> Bool {
         old.labels == new.labels && old.taints == new.taints && old.unschedulable == new.unschedulable
             && old.podCIDRs == new.podCIDRs && old.providerID == new.providerID
     }
 
-    /// Whether a service has a balancer, wants one, or may have to give one back.
+    /// Whether a Service is of type LoadBalancer, or has a finalizer and so may still have a load balancer to delete.
     @Sendable static func concerns(_ service: JSON) -> Bool {
         service["spec", "type"]?.string == "LoadBalancer" || !service.finalizers.isEmpty
     }
 
-    /// Whether a service wants a balancer of this provider.
+    /// Whether a Service needs a load balancer from this provider.
     static func wantsBalancer(_ service: JSON) -> Bool {
         service["spec", "type"]?.string == "LoadBalancer" && !service.isBeingDeleted
             && (service["spec", "loadBalancerClass"]?.string ?? "").isEmpty
     }
 
-    /// The addresses of each service: those in its status, else those that were given out and are not in the status
-    /// yet. Services that are gone have none.
+    /// Returns the addresses in use, by Service key. These are the addresses in the Service's status (`seen`) or, if it
+    /// has none yet, the addresses already assigned to it (`given`). Deleted Services are left out.
     package static func taken(seen: [String: [String]], given: [String: [String]]) -> [String: [String]] {
         seen.reduce(into: [:]) { taken, entry in
             taken[entry.key] = entry.value.isEmpty ? given[entry.key] ?? [] : entry.value
@@ -84,8 +84,8 @@ package enum CloudPlan {
         (service["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { $0["ip"]?.string }
     }
 
-    /// A service gets its addresses. The finalizer comes first: it keeps the service until the balancer is gone.
-    /// `areAnnounced`: the workers must answer for the addresses.
+    /// Writes the load balancer's addresses into a Service's status. The finalizer is added first, so that the Service
+    /// outlives its load balancer. With `areAnnounced`, an annotation tells the workers to announce the addresses.
     package static func assign(_ service: JSON, _ addresses: [String], areAnnounced: Bool) -> [Change] {
         var assigned = service
         if !service.finalizers.contains(finalizer) {
@@ -105,7 +105,7 @@ package enum CloudPlan {
         ]
     }
 
-    /// A service whose balancer is gone loses its addresses, then the finalizer.
+    /// Removes the addresses and then the finalizer from a Service whose load balancer has been deleted.
     package static func release(_ service: JSON) -> [Change] {
         var released = service
         var changes: [Change] = []

@@ -3,16 +3,16 @@
 
 import API
 
-/// Gives addresses of a pool. Disabled unless a pool is given.
+/// Assigns load balancer addresses from a pool. The provider is disabled unless a pool is configured.
 package struct StaticPoolProvider: CloudProvider {
-    /// Of each family.
+    /// The maximum size of the pool for each IP family. Further addresses are ignored.
     package static let addressesMax = 4096
     private let pool: [IPFamily: [String]]
 
     package var name: String { "static" }
     package var isAnnouncedByWorkers: Bool { true }
 
-    /// `pool`: single addresses, ranges `a-b` and CIDRs; nil when one of them cannot be read.
+    /// Each text is an address, a range `a-b` or a CIDR. Returns nil if any text is invalid.
     package init?(pool texts: [String]) {
         var pool: [IPFamily: [String]] = [:]
         for text in texts {
@@ -24,7 +24,7 @@ package struct StaticPoolProvider: CloudProvider {
         self.pool = pool
     }
 
-    /// The addresses of a text, at most `addressesMax`.
+    /// Lists the addresses of one pool entry, at most `addressesMax`. Returns nil if the entry is invalid.
     private static func expand(_ text: String) -> [IPAddress]? {
         let ends = text.split(separator: "-", omittingEmptySubsequences: false).map { IPAddress(String($0)) }
         if ends.count == 2 {
@@ -73,7 +73,8 @@ package struct StaticPoolProvider: CloudProvider {
         return addresses
     }
 
-    /// The address that the Service asks for, the one that it has, or the first free one.
+    /// Chooses the Service's address in one family: its `loadBalancerIP`, else its current address, else the first free
+    /// address.
     private func choose(
         _ family: IPFamily, wished: String, kept: [String], _ others: Set<String>
     ) throws(CloudError) -> String {

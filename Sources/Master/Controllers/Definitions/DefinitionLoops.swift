@@ -22,7 +22,7 @@ struct DefinitionLoops: ControllerArea {
         }
     }
 
-    /// The keys of this loop are groups, since names are unique within a group.
+    /// Creates the naming controller. Its queue keys are API groups, because names must be unique within a group.
     private static func names(_ setup: ControllerSetup) -> Loop {
         let (caches, canTrust) = (setup.caches, setup.options.canTrust)
         return Loop(
@@ -70,7 +70,7 @@ struct DefinitionLoops: ControllerArea {
         return await leader.perform([definition.patch(["metadata": ["finalizers": .array(left)]], subresource: nil)])
     }
 
-    /// Reports that objects wait for their finalizers, and checks again soon.
+    /// Sets the `Terminating` condition while objects of the CRD remain, and checks again soon.
     private static func report(_ definition: DefinitionView, _ left: Int, _ leader: ActingLeader) async -> Performed {
         var conditions = definition.conditions
         let text = "CustomResource deletion is in progress"
@@ -102,7 +102,7 @@ struct DefinitionLoops: ControllerArea {
             if waiting.isEmpty { return found.count }
             return try await leader.client.list(resource, namespace: nil, ListOptions()).items.count
         } catch {
-            // A built-in resource has the same name, so the definition has no objects.
+            // The resource is not served, because a built-in resource has the same name. The CRD then has no objects.
             if error.isNotFound { return 0 }
             throw error
         }

@@ -5,7 +5,8 @@
 import API
 
 package enum DefinitionNamesPlan {
-    /// The changes for all definitions of one group. `canTrust`: whether the CAs of a conversion webhook can be used.
+    /// Returns the status changes for all CRDs of one group. `canTrust` says whether the `caBundle` of a conversion
+    /// webhook's `clientConfig` is usable.
     package static func changes(
         _ group: [DefinitionView], now: Int64, canTrust: (_ client: JSON) -> Bool = { _ in true }
     ) -> [Change] {
@@ -29,7 +30,7 @@ package enum DefinitionNamesPlan {
 
     private struct Decision {
         var names: DefinitionView.Names
-        /// The reason why a name is not accepted; of several conflicts the last one.
+        /// The reason why a name is not accepted. If several names conflict, only the last conflict is reported.
         var conflict: (reason: String, message: String)?
 
         init(_ definition: DefinitionView, _ others: [DefinitionView.Names]) {

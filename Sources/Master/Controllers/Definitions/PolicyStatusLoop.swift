@@ -4,7 +4,7 @@
 import API
 
 enum PolicyStatusPlan {
-    /// The policy with the status for its generation; nil: the status is current.
+    /// Returns the policy with a status for its current generation, or nil if the status is already up to date.
     static func changed(_ policy: JSON, warnings: (JSON) -> [JSON]) -> JSON? {
         let observed = policy["status", "observedGeneration"]?.int ?? 0
         if policy.generation <= observed { return nil }

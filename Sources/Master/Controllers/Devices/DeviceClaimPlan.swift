@@ -3,12 +3,13 @@
 import API
 
 package enum DeviceClaimPlan {
-    /// Names the pod's entry for which a claim was made.
+    /// The annotation on a generated claim that names the entry of the pod's `spec.resourceClaims` that it belongs to.
     static let annotation = "resource.kubernetes.io/pod-claim-name"
-    /// Leaves room for a hyphen and five random characters.
+    /// The maximum length of the `generateName` prefix, which leaves room for a hyphen and five random characters.
     private static let baseBytesMax = 57
 
-    /// `known`: claims by name; `own`: those that belong to the pod; `templates` by name.
+    /// `known` holds the claims that the pod names and `templates` its templates, both by name. `own` holds the claims
+    /// that the pod owns.
     package static func changes(
         _ pod: PodView, known: [String: JSON], own: [JSON], templates: [String: JSON]
     ) -> [Change] {
@@ -42,7 +43,8 @@ package enum DeviceClaimPlan {
         return known[name]?.controllerReference?["uid"]?.string == pod.uid
     }
 
-    /// A pod that came to its node without the scheduler has reserved nothing.
+    /// Reserves the allocated claims for a pod that is already on a node. This is needed if the pod bypassed the
+    /// scheduler, which normally makes the reservations.
     private static func reservations(_ pod: PodView, _ known: [String: JSON]) -> [Change] {
         guard !pod.nodeName.isEmpty else { return [] }
         return pod.deviceClaims.entries.compactMap { entry in
@@ -78,7 +80,8 @@ package enum DeviceClaimPlan {
         ]
     }
 
-    /// Long names of pod and entry are both cut, in proportion to their length.
+    /// Builds a claim's `generateName` from the names of the pod and the entry. If the result is too long, both names
+    /// are truncated in proportion to their lengths.
     package static func base(_ pod: String, _ entry: String) -> String {
         let whole = "\(pod)-\(entry)-"
         let bytes = whole.utf8.count

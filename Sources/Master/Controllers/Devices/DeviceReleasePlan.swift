@@ -4,10 +4,10 @@
 import API
 
 package enum DeviceReleasePlan {
-    /// Keeps a claim as long as it has devices.
+    /// The finalizer that prevents the deletion of a claim while devices are allocated to it.
     static let finalizer = "resource.kubernetes.io/delete-protection"
 
-    /// `pods` by name, as far as the cache shows them.
+    /// `pods` holds the cached pods that reserve or own the claim, by name.
     package static func changes(_ claim: JSON, pods: [String: PodView]) -> [Change] {
         let users = claim["status", "reservedFor"]?.elements ?? []
         var changes: [Change] = []
@@ -16,7 +16,8 @@ package enum DeviceReleasePlan {
             let name = user["name"]?.string ?? ""
             let uid = user["uid"]?.string ?? ""
             if let pod = pods[name], pod.uid == uid { return !pod.needsNoDevices }
-            // The cache may not have a new pod yet, or may still have an older pod of the same name.
+            // Have the API server confirm that the pod is gone, because the cache may lack a new pod or still have an
+            // older pod of the same name.
             changes.append(.require(.missing(.pods, Target(namespace: claim.namespace, name: name, uid: uid))))
             return false
         }
@@ -40,7 +41,8 @@ package enum DeviceReleasePlan {
         return rest.isEmpty ? changes + end(of: claim, pods) : changes
     }
 
-    /// The garbage collector removes the claim once its pod is gone; a pod that has ended may stay for long.
+    /// Deletes a generated claim once its pod has finished. The garbage collector would wait until the pod is deleted,
+    /// which may be much later.
     private static func end(of claim: JSON, _ pods: [String: PodView]) -> [Change] {
         guard !claim.isBeingDeleted, let owner = claim.controllerReference, owner["kind"] == "Pod",
             let pod = pods[owner["name"]?.string ?? ""], let uid = owner["uid"]?.string
@@ -52,6 +54,6 @@ package enum DeviceReleasePlan {
 }
 
 extension PodView {
-    /// It has ended, or ends without ever having had a node.
+    /// Whether the pod has finished, or is being deleted without ever having been scheduled.
     fileprivate var needsNoDevices: Bool { isFinished || (isBeingDeleted && nodeName.isEmpty) }
 }

@@ -10,8 +10,8 @@ package final class GarbageCollector: Sendable {
     private let graph: Shared<OwnerGraph>
     private let handlers: Shared<Handlers>
 
-    /// The closures stand in a struct. Swift wraps a closure that is itself the value of a lock once more at each access,
-    /// so that every change of an object would make the next one slower.
+    /// The closures are wrapped in a struct to avoid a slowdown. If a closure is itself the value of a lock, Swift adds
+    /// a wrapper around it at every access, so that each call is slower than the previous one.
     private struct Handlers {
         var enqueue: @Sendable (String) -> Void = { _ in }
         var gone: @Sendable (OwnedObject) -> Void = { _ in }
@@ -29,7 +29,8 @@ package final class GarbageCollector: Sendable {
 
     func start(enqueue: @escaping @Sendable (String) -> Void) {
         handlers.withLock { $0.enqueue = enqueue }
-        // Until now the kind was not served, and owners of it counted as present.
+        // When a new kind is served, recheck the objects that have an owner of that kind. Until now, such an owner was
+        // assumed to exist.
         sources.start { [graph] served in
             for uid in graph.withLock({ $0.dependents(ofKind: served.kind) }) { enqueue(uid) }
         }
@@ -42,12 +43,12 @@ package final class GarbageCollector: Sendable {
 
     func waitForSync() async { await sources.waitForSync() }
 
-    /// Everything that has owners or is being deleted is looked at when leadership begins.
+    /// The UIDs to enqueue when leadership begins: all objects that have owners or are being deleted.
     var keys: [String] {
         sources.all.flatMap { $0.informer.all.filter { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
     }
 
-    /// Returns the uids of the objects to look at.
+    /// Applies a change to the graph, and returns the UIDs of the objects to recheck.
     private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>) -> [String] {
         graph.withLock { graph in
             switch change {
@@ -115,7 +116,8 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// Records an event about an owner in another namespace: the user would not see otherwise why it counts as missing.
+    /// Returns a warning event if an owner is in another namespace. Without the event, the user could not see why that
+    /// owner counts as missing.
     private func events(about object: OwnedObject) -> [Change] {
         let strangers = graph.withLock { $0.strangers(among: object.owners, of: object) }
         guard let owner = strangers.first else { return [] }
@@ -129,6 +131,8 @@ package final class GarbageCollector: Sendable {
         return [.event(NewEvent(about, warning: true, "OwnerRefInvalidNamespace", text))]
     }
 
+    /// Removes the `foregroundDeletion` finalizer once no dependent blocks the deletion. If blocking references form a
+    /// cycle, breaks the cycle by clearing `blockOwnerDeletion`.
     private func finishForeground(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         let uid = object.target.uid
         let (isBlocked, circle) = graph.withLock { ($0.isBlocked(uid), $0.ownersInCircle(with: uid)) }
@@ -147,6 +151,7 @@ package final class GarbageCollector: Sendable {
         }
     }
 
+    /// Removes the references to `object` from its dependents, and then its `orphan` finalizer.
     private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         let uid = object.target.uid
         let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
@@ -157,8 +162,8 @@ package final class GarbageCollector: Sendable {
         return await removeFinalizer("orphan", object, leader)
     }
 
-    /// Dependents that were made right before the deletion and that the graph may not show yet. Only kinds whose
-    /// informer is behind the deletion are listed. nil when the API server does not answer.
+    /// Lists dependents from the API server, because the graph may lack those that were created just before the owner's
+    /// deletion. Only kinds whose informer is behind that deletion are listed. Returns nil if a list fails.
     private func lateDependents(of owner: OwnedObject, _ leader: ActingLeader) async -> [OwnedObject]? {
         let deletion = UInt64(owner.resourceVersion) ?? 0
         let namespace = owner.target.scope
@@ -178,7 +183,7 @@ package final class GarbageCollector: Sendable {
         return found
     }
 
-    /// Takes references to `owners` out of the objects.
+    /// Removes the references to `owners` from the objects.
     private func release(_ objects: [OwnedObject], from owners: [String], _ leader: ActingLeader) async -> Performed {
         await rewriteOwners(objects, leader) { owners.contains($0["uid"]?.string ?? "") ? JSON?.none : $0 }
     }
@@ -201,13 +206,15 @@ package final class GarbageCollector: Sendable {
         await rewrite("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
     }
 
-    /// Patches in flight at once for one owner.
+    /// The maximum number of concurrent patches for one owner.
     private static let patchesMax = 16
-    /// Attempts after conflicts: other controllers change an object that has just started several times a second.
+    /// The maximum number of attempts at a patch that conflicts. Other controllers can update a new object several
+    /// times a second.
     private static let attemptsMax = 8
 
-    /// Changes the entries of a list in the metadata and patches the list back under the version read. `JSON?.none`
-    /// takes an entry out; a bare `nil` is JSON's null.
+    /// Reads the object, applies `change` to each entry of a metadata list, and patches the list with the
+    /// resourceVersion as a precondition. To remove an entry, `change` must return `JSON?.none`; a bare `nil` would
+    /// mean JSON null.
     private func rewrite(
         _ list: String, of object: OwnedObject, _ leader: ActingLeader, _ change: @Sendable (JSON) -> JSON?
     ) async -> Performed {

@@ -20,6 +20,7 @@ package final class OwnedObject: Sendable {
     package let owners: [Reference]
     package let isBeingDeleted: Bool
     let isForeground: Bool
+    /// Whether the object has the `orphan` finalizer.
     package let orphans: Bool
     package let resourceVersion: String
 
@@ -38,7 +39,7 @@ package final class OwnedObject: Sendable {
         resourceVersion = tree.resourceVersion
     }
 
-    /// The API server keeps the object until its blocking dependents are gone.
+    /// Whether the object is in foreground deletion, and so stays until its blocking dependents are gone.
     var waitsForDependents: Bool { isBeingDeleted && isForeground }
 }
 
@@ -46,18 +47,18 @@ package final class OwnedObject: Sendable {
 package enum OwnerVerdict: Sendable, Hashable {
     /// Nothing to do.
     case keep
-    /// Owners that the graph does not know: look them up, then ask again with the answers.
+    /// These owners are not in the graph. The caller must look them up in the API server and call `verdict` again.
     case lookUp([OwnedObject.Reference])
-    /// Some owners live: references to the others are taken out.
+    /// At least one owner remains, so only the references to these missing or terminating owners are removed.
     case dropReferences([String])
-    /// No owner is left. The policy keeps what the object's own finalizers ask for.
+    /// No owner remains, so the object is deleted with this propagation policy.
     case delete(policy: String)
 }
 
-/// By the uid of an owner that the graph does not know: whether the API server has it.
+/// The results of looking up owners that are not in the graph: whether each exists in the API server, by UID.
 package typealias OwnerAnswers = [String: Bool]
 
-/// All objects by uid.
+/// All objects and their owner references, by UID.
 package struct OwnerGraph: Sendable {
     private var objects: [String: OwnedObject] = [:]
     private var dependents: [String: Set<String>] = [:]
@@ -68,10 +69,10 @@ package struct OwnerGraph: Sendable {
 
     package func object(_ uid: String) -> OwnedObject? { objects[uid] }
 
-    /// Uids of the objects that name an owner, ordered.
+    /// The sorted UIDs of the objects that have this owner.
     package func dependents(of uid: String) -> [String] { (dependents[uid] ?? []).sorted() }
 
-    /// Uids of the objects that name an owner of a kind, in whatever version, ordered.
+    /// The sorted UIDs of the objects that have an owner of this group and kind, in any version.
     package func dependents(ofKind kind: GroupVersionKind) -> [String] {
         objects.values.filter { object in
             object.owners.contains { owner in
@@ -81,7 +82,7 @@ package struct OwnerGraph: Sendable {
         }.map(\.target.uid).sorted()
     }
 
-    /// Adds or changes an object; returns the uids that should be looked at.
+    /// Adds or updates an object, and returns the UIDs of the objects to recheck.
     package mutating func set(_ object: OwnedObject) -> [String] {
         let uid = object.target.uid
         let before = objects.updateValue(object, forKey: uid)
@@ -91,10 +92,10 @@ package struct OwnerGraph: Sendable {
         for owner in new.subtracting(old) { dependents[owner, default: []].insert(uid) }
         var touched: [String] = []
         if !object.owners.isEmpty || object.isBeingDeleted { touched.append(uid) }
-        // Only when the owner begins to wait, not with each of its changes: thousands of dependents would be judged
-        // again each time.
+        // Recheck the dependents only when foreground deletion begins. Doing so on every update of the owner could
+        // enqueue thousands of objects each time.
         if object.waitsForDependents && before?.waitsForDependents != true { touched += dependents(of: uid) }
-        // An owner that waits for its dependents is judged again when one of them no longer blocks it.
+        // Recheck a terminating owner when this object no longer blocks its deletion.
         let released = Self.blocked(before).subtracting(Self.blocked(object))
         touched += released.sorted().filter { objects[$0]?.isBeingDeleted == true }
         return touched
@@ -105,7 +106,7 @@ package struct OwnerGraph: Sendable {
         Set(object?.owners.filter(\.blocks).map(\.uid) ?? [])
     }
 
-    /// The object is gone; returns the uids that should be looked at.
+    /// Removes a deleted object, and returns the UIDs of the objects to recheck.
     package mutating func remove(_ uid: String) -> [String] {
         guard let object = objects.removeValue(forKey: uid) else { return [] }
         for owner in object.owners { unlink(uid, from: owner.uid) }
@@ -118,7 +119,8 @@ package struct OwnerGraph: Sendable {
         if dependents[owner]?.isEmpty == true { dependents[owner] = nil }
     }
 
-    /// `object`: as the graph knows it, or as the API server has just shown it.
+    /// Decides what to do with an object, which may come from the graph or from a fresh read. `answers` holds the
+    /// results of earlier `lookUp` verdicts.
     package func verdict(_ object: OwnedObject, _ answers: OwnerAnswers = [:]) -> OwnerVerdict {
         guard !object.isBeingDeleted, !object.owners.isEmpty else { return .keep }
         let uid = object.target.uid
@@ -144,7 +146,7 @@ package struct OwnerGraph: Sendable {
         return .delete(policy: object.isForeground || blocksItself ? "Foreground" : "Background")
     }
 
-    /// An owner is cluster-scoped or lives in the same namespace.
+    /// Whether `owner` can own `object`: it must be cluster-scoped or in the same namespace.
     private func reaches(_ owner: OwnedObject, _ object: OwnedObject) -> Bool {
         owner.target.namespace.isEmpty || owner.target.namespace == object.target.namespace
     }

@@ -10,7 +10,7 @@ final class OwnershipSources: Sendable {
         var informer: Informer<OwnedObject>
     }
     private struct State {
-        /// By resource without its version.
+        /// The informers by group and resource, without the version.
         var sources: [String: Source] = [:]
         var kinds: [GroupVersionKind: ServedResource] = [:]
         var isStopped = false
@@ -31,7 +31,7 @@ final class OwnershipSources: Sendable {
         self.handler = handler
     }
 
-    /// Calls `appeared` for each kind that is served only later, once its objects are known.
+    /// Starts the informers. For each kind that becomes served later, calls `appeared` once its informer has synced.
     func start(appeared: @escaping @Sendable (ServedResource) -> Void) {
         // One task follows the changes, so that an older list never replaces a newer one.
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -59,7 +59,7 @@ final class OwnershipSources: Sendable {
         for source in ended { source.informer.stop() }
     }
 
-    /// Brings the informers in line with what is served; gives the new ones.
+    /// Starts and stops informers to match the served resources. Returns the newly started ones.
     private func follow() -> [Source] {
         let wanted = served.withoutTwins.filter {
             $0.allows("list") && $0.allows("watch") && $0.resource.resource != "events"
@@ -97,7 +97,8 @@ final class OwnershipSources: Sendable {
             served: served, informer: Informer(client, InformerScope(resource)) { OwnedObject(resource, $0) })
     }
 
-    /// Reports the objects of the source as deleted; the source of another version of the resource adds them again.
+    /// Stops an informer and reports its objects as deleted. If the resource is still served in another version, that
+    /// version's informer adds them again.
     private func end(_ source: Source) {
         source.informer.stop()
         for key in source.informer.keys {

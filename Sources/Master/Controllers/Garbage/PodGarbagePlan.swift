@@ -6,12 +6,13 @@ import API
 package struct PodGarbagePlan: Sendable {
     /// `--terminated-pod-gc-threshold`.
     package var finishedMax = 12_500
-    /// How long a node must be missing.
+    /// How long a node must be missing before its pods are deleted.
     static let quarantineMilliseconds: Int64 = 40_000
 
     package init() {}
 
-    /// `missingSince`: nodes that pods name and that do not exist, with the time at which that was first seen.
+    /// Returns one independent list of changes for each pod to delete. `missingSince` holds the time at which each
+    /// missing node was first noticed, by node name.
     package func changes(_ pods: [PodView], nodes: [NodeView], missingSince: [String: Int64], now: Int64) -> [[Change]]
     {
         var changes: [[Change]] = []
@@ -37,7 +38,8 @@ package struct PodGarbagePlan: Sendable {
         return changes
     }
 
-    /// Deletes without grace, and only the version that the cache shows: a kubelet may have taken the pod since.
+    /// Deletes a pod without a grace period. Only the cached version is deleted, because a kubelet may have started the
+    /// pod since.
     private func remove(_ pod: PodView) -> Change {
         let options = DeleteOptions(gracePeriodSeconds: 0, uid: pod.uid, resourceVersion: pod.resourceVersion)
         return .delete(.pods, Target(pod), options)
@@ -58,7 +60,7 @@ package struct PodGarbagePlan: Sendable {
     }
 }
 
-/// Since when the nodes that pods name have been missing. No I/O.
+/// Tracks how long each node has been missing while pods are still bound to it. No I/O.
 package struct MissingNodes: Sendable {
     package private(set) var since: [String: Int64] = [:]
 

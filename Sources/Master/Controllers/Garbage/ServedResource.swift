@@ -3,7 +3,7 @@
 
 import API
 
-/// A resource that can be listed and deleted.
+/// A served API resource and the verbs that it supports.
 package struct ServedResource: Sendable, Hashable {
     package var resource: GroupVersionResource
     package var kind: GroupVersionKind
@@ -23,9 +23,9 @@ package struct ServedResource: Sendable, Hashable {
 /// The resources that are served now, and a way to follow their changes.
 package struct ServedResources: Sendable {
     package var current: @Sendable () -> [ServedResource]
-    /// Has the handler called after each change; it must not block.
+    /// Registers a handler that is called after each change of the served resources. The handler must not block.
     package var onChange: @Sendable (_ handler: @escaping @Sendable () -> Void) -> Void
-    /// `GROUP/VERSION` of groups whose server does not answer: their resources are not known.
+    /// Returns the aggregated APIs whose server is unavailable, as `GROUP/VERSION`. Their resources are unknown.
     package var unavailable: @Sendable () -> [String] = { [] }
 
     package init(
@@ -36,7 +36,7 @@ package struct ServedResources: Sendable {
         self.onChange = onChange
     }
 
-    /// One version of each resource: all versions show the same objects.
+    /// The served resources with only one version of each, because all versions of a resource contain the same objects.
     var withoutTwins: [ServedResource] {
         var seen: Set<String> = []
         return current().filter { seen.insert($0.resource.groupResource).inserted }
@@ -44,7 +44,7 @@ package struct ServedResources: Sendable {
 }
 
 extension ServedResource {
-    /// As the schema table tells it.
+    /// Takes the resource's name, kind, scope and verbs from its entry in the schema table.
     package init(_ schema: ResourceSchema) {
         self.init(schema.resource, kind: schema.kind.kind, isNamespaced: schema.isNamespaced, verbs: Set(schema.verbs))
     }

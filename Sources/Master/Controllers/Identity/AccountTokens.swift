@@ -20,7 +20,8 @@ package enum AccountTokenPlan {
             ]))
     }
 
-    /// The Secret with its missing data added. A token of a key that is no longer trusted is replaced.
+    /// Returns the Secret with its missing data added. `headers` holds the JWT headers of the trusted signing keys; a
+    /// token with any other header is replaced.
     package static func filled(
         _ secret: JSON, account: Target, authority: String, headers: Set<String> = [], sign: (JSON) throws -> String
     ) rethrows -> JSON {
@@ -39,7 +40,7 @@ package enum AccountTokenPlan {
         return object
     }
 
-    /// The account without its reference to a Secret that is gone; nil when it has none.
+    /// Returns the ServiceAccount without its reference to a deleted Secret, or nil if it has no such reference.
     package static func withoutReference(_ account: JSON, to secret: String) -> JSON? {
         let references = account["secrets"]?.elements ?? []
         let kept = references.filter { $0["name"]?.string != secret }
@@ -85,7 +86,7 @@ struct AccountTokenLoop: ControllerArea {
 
 /// The controller loop. Its cache may lag, so it rereads a Secret from the API server before deleting or filling it.
 struct AccountTokenController: Sendable {
-    /// A key of a Secret that is gone: `gone:namespace/account/secret`.
+    /// The prefix of the queue key for a deleted Secret: `gone:namespace/account/secret`.
     static let gone = "gone:"
     private static let retryMilliseconds: Int64 = 1000
 

@@ -9,19 +9,20 @@ package enum CertificatePlan {
     package static let apiClientSigner = "kubernetes.io/kube-apiserver-client"
     static let signers: Set<String> = [clientSigner, servingSigner, apiClientSigner]
 
-    /// The right to get the certificate of any node, with which machines join.
+    /// The subresource whose permission lets a joining machine request the client certificate of any node.
     static let joining = "nodeclient"
 
-    /// How a request is decided automatically: when a SubjectAccessReview allows it, or at once. nil: a user has to
-    /// decide.
+    /// An automatic decision about a request. With `ask`, the request is approved only if a SubjectAccessReview for the
+    /// subresource allows it; with `now`, it is approved at once.
     package enum Approval: Sendable, Hashable {
         case ask(subresource: String, message: String)
         case now(message: String)
         case deny(message: String)
     }
 
-    /// Whether and how a request is decided without a human. `nodesAt` names the living nodes that have an address, its
-    /// owner first. `isJoining`: the node is not registered yet.
+    /// Decides a request automatically. Returns nil if the request is already decided or is left to an administrator.
+    /// `nodesAt` returns the live nodes that have an address, starting with the address's owner. `isJoining` is true if
+    /// the requesting node is not registered yet.
     package static func approval(
         _ request: JSON, _ identity: RequestedIdentity?, approvesServing: Bool, taken: TakenNames = TakenNames(),
         isJoining: Bool = false, nodesAt: (_ address: String) -> [String] = { _ in [] }
@@ -45,12 +46,13 @@ package enum CertificatePlan {
         guard let problem = foreignAddress(identity, node, taken, nodesAt) else {
             return .now(message: "Auto approving kubelet serving certificate of the node itself.")
         }
-        // A joining machine waits for the decision. For a running node, an administrator may still approve the request.
+        // Deny a joining machine, which is waiting for a decision. Leave a registered node's request pending, so that
+        // an administrator can still approve it.
         return isJoining ? .deny(message: problem) : nil
     }
 
-    /// A node's serving certificate may contain only its own addresses. With any other it could impersonate another
-    /// server.
+    /// Returns an error message if a requested address belongs to another server or node. A certificate with that
+    /// address would let the node impersonate the server.
     private static func foreignAddress(
         _ identity: RequestedIdentity, _ node: String, _ taken: TakenNames, _ nodesAt: (String) -> [String]
     ) -> String? {
@@ -79,7 +81,7 @@ package enum CertificatePlan {
 
     static func usages(_ request: JSON) -> [String] { (request["spec", "usages"]?.elements ?? []).compactMap(\.string) }
 
-    /// The review that asks whether the requestor may have it.
+    /// Builds the SubjectAccessReview that checks whether the requesting user may create this subresource.
     package static func review(_ request: JSON, subresource: String) -> JSON {
         let spec = request["spec"] ?? .null
         var review: JSON = [
@@ -125,7 +127,7 @@ package enum CertificatePlan {
 
     static let decidedMilliseconds: Int64 = 3_600_000
 
-    /// Milliseconds from creation after which a request is dropped: a day when pending, an hour when decided.
+    /// The age in milliseconds at which a request is deleted: a day if it is pending, and an hour if it is decided.
     package static func lifetime(_ request: JSON) -> Int64 {
         let isDecided =
             request.condition("Approved") != nil || request.condition("Denied") != nil
@@ -169,7 +171,7 @@ struct CertificateController: Sendable {
         case nil: break
         }
         guard CertificatePlan.wantsSignature(request) else {
-            // The requested address may become free later.
+            // Recheck a pending request regularly, because the requested address may become free.
             let isOpen = lifetime > CertificatePlan.decidedMilliseconds
             return Performed(again: min(lifetime - age + 1000, isOpen ? Self.openMilliseconds : .max))
         }

@@ -45,10 +45,12 @@ struct JoinReview: Sendable {
             .sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map(\.name)
     }
 
-    /// nil if no kubelet has ever reported as this node, so that no machine holds the name.
+    /// Returns the node's liveness, or nil if no kubelet has ever reported for this Node, so that no machine holds its
+    /// name.
     private func known(_ node: NodeView, _ now: Int64) -> KnownNode? {
         guard let ready = node.conditions["Ready"], ready.reason != NodeLifecyclePlan.neverReported else { return nil }
-        // A new leader has seen no heartbeats from before its term, but silent nodes are already marked.
+        // A new leader has no heartbeats from before its term, so the age of the `unreachable` taint also counts as
+        // silence.
         let taint = node.taints.first { $0.taint.key == NodeLifecyclePlan.unreachable }
         let marked = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
         return KnownNode(
@@ -71,7 +73,8 @@ struct JoinReview: Sendable {
                 name, for: request, node: node, grant: grant, taken: authority.taken(), now: now)
             if refusal == nil { refusal = try await use(request, name, authority, leader) }
             if let refusal {
-                // An administrator can still approve the request of another user.
+                // Deny only requests that used a bootstrap token. Others stay pending, so that an administrator can
+                // approve them.
                 guard Self.token(of: request) != nil else { return Performed(again: Self.pendingMilliseconds) }
                 return await leader.perform([CertificatePlan.deny(request, refusal, now: now)])
             }
@@ -97,7 +100,8 @@ struct JoinReview: Sendable {
         names.withLock { $0.noteEarlier(grants) }
     }
 
-    /// Notes the use of a limited token; returns why the token does not allow it.
+    /// Checks the request's bootstrap token, and records the use if the token has a limited number of uses. Returns the
+    /// reason for a denial, or nil if the token allows the request.
     private func use(
         _ request: JSON, _ name: String, _ authority: CertificateAuthority, _ leader: ActingLeader
     ) async throws(StatusError) -> String? {
@@ -114,7 +118,7 @@ struct JoinReview: Sendable {
         return nil
     }
 
-    /// The ID of the bootstrap token with which a request came.
+    /// The ID of the bootstrap token that authenticated the request; nil if the request came from another user.
     private static func token(of request: JSON) -> String? {
         let user = request["spec", "username"]?.string ?? ""
         return user.hasPrefix(userPrefix) ? String(user.dropFirst(userPrefix.count)) : nil

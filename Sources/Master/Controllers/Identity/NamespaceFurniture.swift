@@ -4,7 +4,7 @@
 import API
 
 package enum ServiceAccountPlan {
-    /// `exists`: whether the namespace has its default account.
+    /// Creates the `default` ServiceAccount unless it already `exists` or the namespace is being deleted.
     package static func changes(_ namespace: JSON?, exists: Bool) -> [Change] {
         guard let namespace, !namespace.isBeingDeleted, !exists else { return [] }
         let account: JSON = [
@@ -41,7 +41,8 @@ package enum RootCAPublisher {
     }
 }
 
-/// Roles that gather the rules of others by label (`admin`, `edit`, `view`).
+/// Computes the rules of aggregated ClusterRoles, such as `admin`, `edit` and `view`, from the roles that they select
+/// by label.
 package enum ClusterRoleAggregation {
     package static func changes(_ role: JSON, all: [JSON]) -> [Change] {
         let selectors = (role["aggregationRule", "clusterRoleSelectors"]?.elements ?? []).map { MatchSelector($0) }

@@ -21,6 +21,7 @@ package struct KnownNode: Sendable, Hashable {
         self.silence = silence
     }
 
+    /// Whether the node still holds its name and addresses.
     package var isKept: Bool { isReady || silence < Self.keptMilliseconds }
 
     /// A phrase for messages, such as `at 10.0.0.4 and is Ready`.
@@ -47,12 +48,12 @@ package struct GrantedNames: Sendable {
     private var grants: [String: Grant] = [:]
     /// Names about which a decision is in progress.
     private var open: Set<String> = []
-    /// Whether the grants of earlier leaders are known.
+    /// Whether the certificates that earlier leaders approved have been loaded.
     package private(set) var isComplete = false
 
     package init() {}
 
-    /// False: another request for this name is being decided.
+    /// Marks a node name as being decided. Returns false if another request for the name is already being decided.
     package mutating func begin(_ node: String) -> Bool { open.insert(node).inserted }
     package mutating func end(_ node: String) { open.remove(node) }
 
@@ -66,22 +67,23 @@ package struct GrantedNames: Sendable {
         isComplete = true
     }
 
-    /// The last grant for a name, unless it is old.
+    /// The latest grant for a node name; nil if there is none within `KnownNode.keptMilliseconds`.
     package mutating func grant(for node: String, now: Int64) -> Grant? {
         grants = grants.filter { now &- $0.value.at < KnownNode.keptMilliseconds }
         return grants[node]
     }
 
-    /// The node was deleted: its name is free.
+    /// Frees the name of a deleted node.
     package mutating func forget(node: String) { grants[node] = nil }
     package mutating func forget(request uid: String) { grants = grants.filter { $0.value.uid != uid } }
 }
 
-/// Why a machine does not get a node's name; the texts are for the operator of the machine.
+/// Decides whether a joining machine may use a node name. The messages are shown to the machine's operator.
 package enum NodeNamePlan {
     private static let another = "choose another --name for this machine"
 
-    /// `grant`: the last certificate for this name, with which its Node may not have registered yet.
+    /// Returns the reason why the machine may not use `name`, or nil if it may. `grant` is the latest certificate for
+    /// the name, whose Node may not be registered yet.
     package static func refusal(
         _ name: String, for request: JSON, node: KnownNode?, grant: GrantedNames.Grant?, taken: TakenNames, now: Int64
     ) -> String? {

@@ -1,12 +1,13 @@
-// Two small loops for the certificates of pods: one publishes the CA of the API server as a ClusterTrustBundle, the
-// other deletes old PodCertificateRequests. Signers answer requests themselves; none is built in.
+// Two small controllers for pod certificates. One publishes the API server's CA as a ClusterTrustBundle, and the other
+// deletes old PodCertificateRequests. Tern has no built-in signer for these requests.
 
 import API
 
 enum ServingBundlePlan {
     static let signer = Caches.servingSigner
 
-    /// The name follows from the content: a new CA gets a new bundle before the old one goes.
+    /// Derives the bundle's name from a hash of the CA, so that a new CA's bundle is created before the old bundle is
+    /// deleted.
     static func name(_ ca: String) -> String {
         "kubernetes.io:kube-apiserver-serving:" + String(FNV.hash(ca.utf8), radix: 16)
     }

@@ -6,7 +6,7 @@
 package enum SignerRules {
     static let nodePrefix = "system:node:"
 
-    /// Why a signer does not sign a request; nil: it does.
+    /// Returns the reason why a signer rejects a request, or nil if the request is acceptable.
     package static func refusal(of identity: RequestedIdentity, usages: [String], signer: String) -> String? {
         switch signer {
         case CertificatePlan.servingSigner: serving(identity, Set(usages))
@@ -36,7 +36,8 @@ package enum SignerRules {
         identity.commonName.hasPrefix(nodePrefix) ? nil : "subject common name does not begin with system:node:"
     }
 
-    /// The usages must be exactly these; `key encipherment` is for RSA keys and may be left out.
+    /// Returns an error unless the usages are exactly `digital signature` and `purpose`. The usage `key encipherment`,
+    /// which is for RSA keys, is optional.
     private static func mismatch(_ usages: Set<String>, with purpose: String) -> String? {
         let wanted: Set<String> = ["digital signature", "key encipherment", purpose]
         if usages.union(["key encipherment"]) == wanted { return nil }

@@ -1,4 +1,4 @@
-// Deletes bootstrap tokens that have expired. Pure; the loop asks again when the next one is due.
+// Plans the deletion of an expired bootstrap token, or a later check of a token that has not expired yet. No I/O.
 
 import API
 

@@ -7,11 +7,11 @@ package struct TokenLimits: Sendable, Hashable {
     private static let members = (node: "tern-node", uses: "tern-uses", users: "tern-used-by")
     package static let usesMax = 1000
 
-    /// The only node that may join with the token; nil: any.
+    /// The only node that may join with the token; nil allows any node.
     package var node: String?
-    /// The number of certificates that the token gets; nil: any.
+    /// The number of certificate requests that the token may be used for; nil for no limit.
     package var uses: Int?
-    /// The UIDs of the requests that used it.
+    /// The UIDs of the certificate requests that have used the token.
     package private(set) var users: [String] = []
 
     package init(node: String? = nil, uses: Int? = nil) {
@@ -19,7 +19,7 @@ package struct TokenLimits: Sendable, Hashable {
         self.uses = uses
     }
 
-    /// As the Secret has them. A number that cannot be read allows no use.
+    /// Reads the limits from the token's Secret. An invalid number of uses counts as 0.
     package init(_ secret: JSON) {
         func value(_ member: String) -> String? {
             secret["data", member]?.string.map { String(decoding: Base64.bytes($0) ?? [], as: UTF8.self) }
@@ -37,13 +37,14 @@ package struct TokenLimits: Sendable, Hashable {
         return data
     }
 
-    /// For lists of tokens: `node w1, 1 of 1 uses left`; "" without limits.
+    /// The limits as shown in token listings, such as `node w1, 1 of 1 uses left`; "" if there are none.
     package var text: String {
         let left = uses.map { "\(max(0, $0 - users.count)) of \($0) uses left" }
         return [node.map { "node \($0)" }, left].compactMap(\.self).joined(separator: ", ")
     }
 
-    /// Why a request for a node's certificate is refused. One that has used the token already may continue.
+    /// Returns the reason why the limits forbid a certificate request, or nil if they allow it. `request` is the
+    /// request's UID; a request that has already been counted is not counted again.
     package func refusal(of request: String, for name: String) -> String? {
         if let node, node != name { return "the token is for the node \(node), and this machine's name is \(name)" }
         guard let uses, users.count >= uses, !users.contains(request) else { return nil }
@@ -51,7 +52,7 @@ package struct TokenLimits: Sendable, Hashable {
             + "'tern token create --join worker' on a master prints a new command"
     }
 
-    /// The Secret with this use noted; nil when uses are not counted, or this one is.
+    /// Returns the Secret with this use recorded, or nil if uses are unlimited or this request is already recorded.
     package func noting(_ request: String, in secret: JSON) -> JSON? {
         guard uses != nil, !users.contains(request) else { return nil }
         var secret = secret

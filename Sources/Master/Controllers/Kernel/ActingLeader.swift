@@ -1,22 +1,23 @@
-// Carries out the changes of controllers while this master leads. After the end of its term the store refuses its
-// writes, because they carry the term as a fence.
+// Carries out the controllers' changes while this master leads. Every write carries the Raft term as a fence, so the
+// store rejects it once that term has ended.
 
 import API
 
 /// The result of carrying out a list of changes.
 package struct Performed: Sendable {
+    /// The successful writes, which the caches must show before the same key is planned again.
     package var written: [Awaited] = []
     package var failures: [Failure] = []
     /// Names of pods that were created.
     package var created: [String] = []
-    /// Ask again after so many milliseconds.
+    /// The delay in milliseconds after which the key should be reconciled again; nil if that is not needed.
     package var again: Int64?
 
     package struct Failure: Sendable {
         package var change: Change
         package var error: StatusError
 
-        /// A creation timed out, so its outcome is unknown.
+        /// Whether this was a creation that timed out, so that the object may or may not exist.
         var isCreationInDoubt: Bool { if case .create = change { error.code == 504 } else { false } }
     }
 
@@ -28,7 +29,7 @@ package struct Performed: Sendable {
     }
 }
 
-/// This master in one term as the leader.
+/// The controllers' access to the API for one term of leadership.
 package struct ActingLeader: Sendable {
     package let client: any ObjectClient
     let recorder: EventRecorder
@@ -64,17 +65,17 @@ package struct ActingLeader: Sendable {
         return all
     }
 
-    /// Lists that are carried out side by side.
+    /// The maximum number of independent lists of changes that run concurrently.
     private static let apartMax = 16
 
-    /// Carries out lists that have nothing to do with each other: a failure in one does not keep the others back.
+    /// Carries out independent lists of changes concurrently. A failure in one list does not stop the others.
     package func perform(apart groups: [[Change]]) async -> Performed {
         var all = Performed()
         for one in await performEach(groups) { all.merge(one) }
         return all
     }
 
-    /// The same, with an answer for each list in the order given.
+    /// Like `perform(apart:)`, but returns a separate result for each list, in the order given.
     func performEach(_ groups: [[Change]]) async -> [Performed] {
         var answers = [Performed](repeating: Performed(), count: groups.count)
         await withTaskGroup(of: (Int, Performed).self) { tasks in
@@ -114,15 +115,17 @@ package struct ActingLeader: Sendable {
         }
     }
 
-    /// Returns when every earlier write of this leader has its outcome, and the caches show it. The log is ordered, so a
-    /// write that succeeds comes after all of them; a read would not wait for entries that are not committed yet.
+    /// Waits until every earlier write of this leader has its final outcome and the caches show it. It does so by
+    /// renewing the controllers' Lease: the log is ordered, so that write succeeds only after all earlier ones. A read
+    /// would not do, because it does not wait for uncommitted entries.
     func settleWrites(_ copies: [any LocalCopy]) async {
         while true {
             let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
             let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")
             let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
             guard let failure else { return await client.bringUpToDate(copies) }
-            // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
+            // Retry only after a timeout. Another error usually means that the term has ended, and the next leader
+            // waits for its own caches.
             guard failure.error.code == 504 else { return }
         }
     }
@@ -148,8 +151,8 @@ package struct ActingLeader: Sendable {
         }
     }
 
-    /// When a list writes one object several times, each write uses the resourceVersion that the write before it
-    /// returned.
+    /// Sends one write to the API server. `versions` holds the resourceVersions that earlier writes of the same list
+    /// returned, so that several writes to one object do not conflict with each other.
     private func write(
         _ change: Change, _ versions: inout [String: JSON]
     ) async throws(StatusError) -> (
@@ -181,8 +184,8 @@ package struct ActingLeader: Sendable {
         }
     }
 
-    /// Runs one change, then batches that double while all changes succeed. A batch with a failure is the last one, so
-    /// that a full quota is not asked again and again.
+    /// Runs the changes in batches of 1, 2, 4 and so on, like Kubernetes' slow start. It stops after the first batch
+    /// with a failure, so that an exhausted quota does not reject every change in turn.
     private func slowStart(_ list: [Change]) async -> Performed {
         var all = Performed()
         var rest = list[...]
@@ -216,18 +219,18 @@ extension Change {
 }
 
 extension Target {
-    /// The namespace for a client's call.
+    /// The namespace to pass to the API client; nil for a cluster-scoped object.
     var scope: String? { namespace.isEmpty ? nil : namespace }
 }
 
 extension StatusError {
-    /// The namespace is being deleted and takes no new objects.
+    /// Whether the request was rejected because the namespace is being deleted.
     var isNamespaceEnding: Bool {
         (status["details", "causes"]?.elements ?? []).contains { $0["reason"]?.string == "NamespaceTerminating" }
     }
 }
 
 extension JSON {
-    /// The namespace for a client's call.
+    /// The namespace to pass to the API client; nil for a cluster-scoped object.
     var scope: String? { namespace.isEmpty ? nil : namespace }
 }

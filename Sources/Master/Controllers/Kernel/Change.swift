@@ -1,9 +1,10 @@
-// The writes that a plan asks for, as values. A plan is pure; the executor carries its changes out in order. Optimistic
-// locks travel inside: an object to update carries the resourceVersion that the plan saw.
+// The writes that a controller's plan asks for, as plain values. A plan does no I/O; `ActingLeader` carries out its
+// changes in order. An object to update carries the resourceVersion that the plan saw, so a stale plan fails with a
+// conflict.
 
 import API
 
-/// One write.
+/// One step of a plan: usually an API write.
 package enum Change: Sendable, Hashable {
     case create(GroupVersionResource, JSON)
     /// Replaces an object, or one of its subresources.
@@ -13,11 +14,12 @@ package enum Change: Sendable, Hashable {
     case event(NewEvent)
     /// Many similar changes, run in parallel: first one, then batches that double while all changes succeed.
     case many([Change])
-    /// Look at the key again after so many milliseconds.
+    /// Reconciles the same key again after this delay.
     case again(milliseconds: Int64)
-    /// Ends the list as a conflict unless this holds on the API server: the cache of the plan may be behind it.
+    /// Checks a condition in the API server, because the plan's cache may be stale. If the condition does not hold, the
+    /// remaining changes are skipped and the list fails.
     case require(Requirement)
-    /// Counts something that was done.
+    /// Records a metric.
     case measure(Measure)
 
     package static func updateStatus(_ resource: GroupVersionResource, _ object: JSON) -> Change {
@@ -29,7 +31,7 @@ package enum Change: Sendable, Hashable {
 package enum Requirement: Sendable, Hashable {
     /// The object exists, has this uid and is not being deleted.
     case alive(GroupVersionResource, Target)
-    /// No object of this name exists, or only one with another uid than the given one.
+    /// No object has this name, or the object with this name has a different UID.
     case missing(GroupVersionResource, Target)
     /// The object exists, has this uid and this finalizer.
     case holding(GroupVersionResource, Target, finalizer: String)
@@ -43,7 +45,7 @@ package enum Requirement: Sendable, Hashable {
     }
 }
 
-/// An object's address and identity.
+/// Identifies an object by namespace, name and UID.
 package struct Target: Sendable, Hashable {
     /// "" for cluster-scoped kinds.
     package var namespace: String
@@ -58,7 +60,7 @@ package struct Target: Sendable, Hashable {
 
     package init(_ object: JSON) { self.init(namespace: object.namespace, name: object.name, uid: object.uid) }
 
-    /// As `JSON.key`.
+    /// The cache key: `namespace/name`, or only the name for a cluster-scoped object.
     var key: String { namespace.isEmpty ? name : "\(namespace)/\(name)" }
 }
 

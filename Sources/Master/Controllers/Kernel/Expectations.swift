@@ -1,16 +1,16 @@
-// The writes of a control loop that its own caches must show before it plans again for the same key; else it would
-// create or delete twice. A write is seen when the cache shows its revision, a deletion when the object is gone or
-// going.
+// Tracks the writes that a controller's caches must show before the same key is planned again. Without this, a plan
+// could create or delete an object twice. A write has been observed when the cache reaches its revision, and a deletion
+// when the object is gone or terminating.
 
 import API
 
-/// Something written that a cache does not show yet.
+/// A write that a cache may not show yet.
 package enum Awaited: Sendable, Hashable {
     case revision(GroupVersionResource, UInt64)
     case gone(GroupVersionResource, Target)
 }
 
-/// Expectations by key. Pure: the loop asks the caches.
+/// The unobserved writes for each queue key. The loop does the checking against the caches.
 package struct Expectations: Sendable {
     /// After this time the loop no longer waits for the writes, and plans with the objects that the caches show.
     static let millisecondsMax: Int64 = 60_000
@@ -35,6 +35,6 @@ package struct Expectations: Sendable {
         return []
     }
 
-    /// The caches show everything now.
+    /// Clears a key's expectations once the caches show all its writes.
     package mutating func met(for key: String) { pending[key] = nil }
 }

@@ -1,19 +1,19 @@
-// The keys that a control loop has to look at: each at most once in the queue and once in work, failures with a growing
-// delay. Pure; the loop around it owns tasks and timers.
+// The work queue of a control loop. A key is never queued twice or processed twice at the same time, and a failed key
+// is retried with exponential back-off. No I/O: the loop owns the tasks and timers.
 
-/// A queue of keys without doubles.
+/// A queue of distinct keys.
 package struct KeyQueue: Sendable {
     package static let backoffMillisecondsMin: Int64 = 10
     package static let backoffMillisecondsMax: Int64 = 10_000
 
     private var order: [String] = []
     private var head = 0
-    /// With the time at which each came.
+    /// The queued keys, each with the time at which it was added.
     private var queued: [String: Int64] = [:]
-    /// How long the key waited that `take` returned last.
+    /// The time that the most recently taken key spent in the queue.
     private(set) var lastWait: Int64 = 0
     private var running: Set<String> = []
-    /// Asked for again while in work.
+    /// The keys that were added while being processed. `done` queues them again.
     private var dirty: Set<String> = []
     private var failures: [String: Int] = [:]
 
@@ -22,7 +22,8 @@ package struct KeyQueue: Sendable {
     package var count: Int { queued.count }
     var runningCount: Int { running.count }
 
-    /// `now`: in any unit, for `lastWait`. Returns whether the key is new in the queue.
+    /// Adds a key, and returns false if it was already pending. `now` can be in any unit and is used only for
+    /// `lastWait`.
     @discardableResult
     package mutating func add(_ key: String, at now: Int64 = 0) -> Bool {
         if running.contains(key) { return dirty.insert(key).inserted }
@@ -32,7 +33,7 @@ package struct KeyQueue: Sendable {
         return true
     }
 
-    /// The next key, now in work until `done`.
+    /// Removes and returns the next key. The key counts as being processed until `done` is called.
     package mutating func take(at now: Int64 = 0) -> String? {
         guard head < order.count else { return nil }
         let key = order[head]
@@ -46,7 +47,8 @@ package struct KeyQueue: Sendable {
         return key
     }
 
-    /// The work on a key ended; a failed one should be added again after the returned delay.
+    /// Ends the processing of a key. If it failed, returns the back-off in milliseconds after which the caller should
+    /// add the key again.
     package mutating func done(_ key: String, failed: Bool, at now: Int64 = 0) -> Int64? {
         running.remove(key)
         if dirty.remove(key) != nil { add(key, at: now) }

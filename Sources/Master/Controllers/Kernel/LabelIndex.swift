@@ -1,22 +1,25 @@
-// Finds the pods that a selector picks, and the objects whose selector picks a pod, without a look at all others of a
-// namespace. An index entry is one label; the selector itself decides.
+// Index entries for looking up the pods that a selector matches, and the objects whose selector matches a pod, without
+// scanning the namespace. An entry covers only one label, so the caller must still apply the full selector to the
+// results.
 
 import API
 
 enum LabelIndex {
-    /// The entries of an object with these labels.
+    /// The index entries for an object with these labels.
     static func entries(_ labels: [String: String], in namespace: String) -> [String] {
         labels.map { "label:\(namespace)/\($0.key)=\($0.value)" }
     }
 
-    /// The entry of an object that picks others: a label that all of them have. nil: it picks nothing.
+    /// The index entry for an object that has a selector. It is based on one label that the selector requires, if there
+    /// is such a label. Returns nil if the selector matches nothing.
     static func entry(picking selector: MatchSelector, in namespace: String) -> String? {
         guard let requirements = selector.requirements else { return nil }
         let label = requirements.first { $0.operation == .in && $0.values.count == 1 }
         return "picks:\(namespace)/\(label.map { "\($0.key)=\($0.values[0])" } ?? "")"
     }
 
-    /// Selectors of Services and ReplicationControllers: labels; none pick nothing.
+    /// Parses the plain label map that Services and ReplicationControllers use as their selector. An empty map matches
+    /// nothing.
     static func plain(_ selector: JSON?) -> MatchSelector {
         guard let selector, selector.object?.isEmpty == false else { return MatchSelector(requirements: nil) }
         return MatchSelector(["matchLabels": selector])
@@ -24,7 +27,8 @@ enum LabelIndex {
 }
 
 extension Shelf where Value == JSON {
-    /// Objects that pick others by `spec.selector`. `isPlain`: it consists of labels alone.
+    /// Creates a cache of objects that is indexed by their `spec.selector`. Set `isPlain` if that selector is a plain
+    /// label map.
     static func pickers(_ register: ShelfRegister, _ scope: InformerScope, isPlain: Bool = false) -> Shelf<JSON> {
         .trees(register, scope) { tree in
             let given = tree["spec", "selector"]
@@ -34,7 +38,7 @@ extension Shelf where Value == JSON {
         }
     }
 
-    /// The objects of a namespace whose selector may pick something with these labels.
+    /// Returns the objects of a namespace whose selector may match these labels.
     func picking(_ labels: [String: String], in namespace: String) -> [JSON] {
         values("picks:\(namespace)/") + labels.flatMap { values("picks:\(namespace)/\($0.key)=\($0.value)") }
     }

@@ -24,7 +24,8 @@ extension JSON {
         (self["conditions"] ?? self["status", "conditions"])?.elements.first { $0["type"]?.string == type }
     }
 
-    /// The same without nulls and without empty objects and arrays: trees that are equal after this mean the same.
+    /// The tree without members that are null, empty objects or empty arrays. Comparing these forms ignores differences
+    /// that have no meaning.
     var essential: JSON {
         switch self {
         case .array(let values): .array(values.map(\.essential))
@@ -44,10 +45,10 @@ extension JSON {
     }
 }
 
-/// Conditions of a status, kept as a list with one entry a type.
+/// Functions for a list of status conditions, which has one entry per type.
 enum Conditions {
-    /// Sets a condition; `lastTransitionTime` moves only when the status does, and nothing changes when status and
-    /// reason stay.
+    /// Adds or replaces a condition. The list is left unchanged if the status and reason are the same as before, and
+    /// `lastTransitionTime` changes only if the status changes.
     static func set(_ list: inout [JSON], _ condition: JSON) {
         let type = condition["type"]?.string
         guard let i = list.firstIndex(where: { $0["type"]?.string == type }) else { return list.append(condition) }
@@ -84,11 +85,11 @@ enum Portion {
     }
 }
 
-/// Names that follow from contents.
+/// Content hashes for use in object names.
 enum Hash {
     private static let alphabet = Array("bcdfghjklmnpqrstvwxz2456789")
 
-    /// A short name for a pod template: equal templates give equal hashes, whatever the order of their members.
+    /// Returns a short hash of a pod template. The order of the template's members does not affect the hash.
     static func template(_ template: JSON, collisions: Int64?) -> String {
         var hash: UInt32 = 2_166_136_261
         feed(template.essential, &hash)
@@ -96,7 +97,7 @@ enum Hash {
         return safe(hash)
     }
 
-    /// Digits replaced by letters that form no words.
+    /// Encodes a hash with consonants and digits only, so that it cannot spell a word.
     static func safe(_ hash: UInt32) -> String { String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] }) }
 
     private static func feed(_ tree: JSON, _ hash: inout UInt32) {
@@ -112,7 +113,8 @@ enum Hash {
             feed("]", &hash)
         case .object(let object):
             feed("{", &hash)
-            // The order of strings, not that of `sorted`: the hash is part of the names of ReplicaSets that exist.
+            // Keep this exact order, which differs from that of `JSON.sorted`: existing ReplicaSets have the hash in
+            // their names.
             for member in object.members.sorted(by: { $0.key < $1.key }) {
                 feed("\(member.key)\u{0}", &hash)
                 feed(member.value, &hash)

@@ -1,5 +1,6 @@
-// A cache of one kind of object: an informer with an index, so that a plan finds its objects without a search through
-// all. It is filled on every master, whether that leads or not. Handlers run in the order of changes and must not block.
+// A shelf is the controllers' cache of one kind: an informer with indexes, so that a plan can find its objects without
+// a scan. Shelves are filled on every master, not only on the leader. Handlers run in the order of the changes and must
+// not block.
 
 import API
 import Synchronization
@@ -14,7 +15,8 @@ package protocol AnyShelf: Sendable {
     func stop()
 }
 
-/// The list of all shelves. A shelf can be made only with it, so that each one is filled and waited for.
+/// The list of all shelves. Every shelf registers here when it is created, so that none is forgotten when the caches
+/// are started or synced.
 final class ShelfRegister {
     let client: any ObjectClient
     private(set) var all: [any AnyShelf] = []
@@ -24,7 +26,8 @@ final class ShelfRegister {
     fileprivate func add(_ shelf: any AnyShelf) { all.append(shelf) }
 }
 
-/// Values of one resource, by key and by the index entries that `indexes` gives for each.
+/// The cached objects of one resource. They can be looked up by key, or by the index entries that `indexes` computes
+/// for each object.
 package final class Shelf<Value: Sendable>: AnyShelf {
     package let resource: GroupVersionResource
     private let informer: Informer<Value>
@@ -41,7 +44,8 @@ package final class Shelf<Value: Sendable>: AnyShelf {
         register.add(self)
     }
 
-    /// The handler gets the key, and the value before and after.
+    /// Registers a handler that receives the key, the old value and the new value. The old value is nil for an
+    /// addition, and the new value is nil for a deletion.
     func onChange(_ handler: @escaping @Sendable (String, Value?, Value?) -> Void) {
         informer.onChange { change in
             switch change {
@@ -55,14 +59,14 @@ package final class Shelf<Value: Sendable>: AnyShelf {
     package func get(_ key: String) -> Value? { informer.get(key) }
     package var isEmpty: Bool { informer.count == 0 }
     package var keys: [String] { informer.keys }
-    /// Ordered by key.
+    /// All values, ordered by key.
     package var all: [Value] { informer.all }
     /// The values under an index entry, ordered by key.
     package func values(_ entry: String) -> [Value] { informer.values(entry) }
-    /// The values under the entry with the fewest.
+    /// The values under whichever of the index entries has the fewest values.
     func values(underShortestOf entries: [String]) -> [Value] { informer.values(underShortestOf: entries) }
 
-    /// The objects that a controller may own: those that it does, and those of its namespace without a controller.
+    /// The objects that `owner` controls, and the orphans in its namespace that it might adopt.
     package func family(of owner: JSON) -> [Value] {
         values("owner:\(owner.uid)") + values("orphan:\(owner.namespace)")
     }
@@ -83,7 +87,7 @@ package final class Shelf<Value: Sendable>: AnyShelf {
 }
 
 extension Shelf where Value == JSON {
-    /// Whole trees without managedFields.
+    /// Creates a shelf that holds whole objects, except for their managedFields.
     static func trees(
         _ register: ShelfRegister, _ scope: InformerScope,
         indexes: @escaping @Sendable (JSON) -> [String] = Shelf.byNamespaceAndOwner

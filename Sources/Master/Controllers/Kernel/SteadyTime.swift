@@ -1,5 +1,5 @@
-// The clock for durations that only this master measures. The wall clock is for times in objects: it can be set back, and
-// a wait by it would then last as much longer.
+// A monotonic clock for durations that only this master measures. The wall clock is used only for timestamps in
+// objects, because setting it back would lengthen a wait.
 
 enum SteadyTime {
     private static let start = ContinuousClock.now

@@ -110,7 +110,8 @@ struct NamespaceLoops: ControllerArea {
         }
     }
 
-    /// Another client may have made the object, or the namespace may be gone.
+    /// Drops AlreadyExists and NotFound failures: another client may have created the object, or the namespace may be
+    /// gone.
     private static func tolerant(_ performed: Performed) -> Performed {
         var performed = performed
         performed.failures.removeAll { $0.error.isAlreadyExists || $0.error.isNotFound }

@@ -10,7 +10,7 @@ package struct Remainder: Sendable, Hashable {
     package var count: Int
     /// How many objects wait for each finalizer.
     package var finalizers: [String: Int]
-    /// Why it could not be deleted or listed.
+    /// The error from deleting or listing the objects; "" if there was none.
     package var error: String
 
     package init(_ resource: GroupVersionResource, count: Int = 0, finalizers: [String: Int] = [:], error: String = "")
@@ -27,7 +27,8 @@ package struct Remainder: Sendable, Hashable {
 
 /// The conditions of a namespace under deletion. No I/O.
 package enum NamespaceConditions {
-    /// `unavailable`: `GROUP/VERSION` of the groups whose resources cannot be known now.
+    /// Builds the five deletion conditions. `unavailable` lists the APIs whose discovery currently fails, as
+    /// `GROUP/VERSION`.
     package static func make(_ remainders: [Remainder], unavailable: [String] = [], now: Int64) -> [JSON] {
         let errors = remainders.filter { !$0.error.isEmpty }.map(\.error).sorted()
         let left = remainders.filter { $0.count > 0 }.sorted { $0.resource.groupResource < $1.resource.groupResource }
@@ -86,7 +87,7 @@ struct NamespaceSweep: Sendable {
 
     init(_ served: ServedResources) { self.served = served }
 
-    /// The resources in the order of their deletion: a later list begins when no object of the earlier one is left.
+    /// The resources to delete, in two phases: pods, and then all others. The second phase begins when no pod is left.
     private var order: [[ServedResource]] {
         let all = served.withoutTwins.filter {
             $0.isNamespaced && $0.allows("list") && ($0.allows("deletecollection") || $0.allows("delete"))
@@ -94,8 +95,8 @@ struct NamespaceSweep: Sendable {
         return [all.filter { $0.resource == .pods }, all.filter { $0.resource != .pods }]
     }
 
-    /// Asks the API server whether the namespace is being deleted: a cache may still show the end of an older one of
-    /// the same name.
+    /// Reads the namespace from the API server, and empties it if it is terminating. The cache is not trusted, because
+    /// it may still show an older namespace of the same name.
     func run(_ name: String, _ leader: ActingLeader) async -> Performed {
         do throws(StatusError) {
             let namespace = try await leader.client.get(.namespaces, namespace: nil, name: name)
@@ -170,7 +171,8 @@ struct NamespaceSweep: Sendable {
         return [.updateStatus(.namespaces, object)]
     }
 
-    /// Holds only for the version that was read: a finalizer that another client has added since stays.
+    /// Removes the `kubernetes` finalizer. The update fails if the namespace has changed since it was read, so a
+    /// finalizer that another client has added is not lost.
     private func finalize(_ namespace: JSON, _ finalizers: [String]) -> Change {
         var object = namespace
         object["spec", "finalizers"] = .array(finalizers.filter { $0 != "kubernetes" }.map(JSON.string))

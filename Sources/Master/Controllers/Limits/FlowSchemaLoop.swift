@@ -3,7 +3,7 @@
 import API
 
 enum FlowSchemaPlan {
-    /// The schema with its condition `Dangling` as it should be; nil when it is so already.
+    /// Returns the FlowSchema with a correct `Dangling` condition, or nil if the condition is already correct.
     static func changed(_ schema: JSON, hasLevel: Bool, now: Int64) -> JSON? {
         let level = schema["spec", "priorityLevelConfiguration", "name"]?.string ?? ""
         let status = hasLevel ? "False" : "True"

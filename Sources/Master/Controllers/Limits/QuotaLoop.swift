@@ -4,7 +4,7 @@
 import API
 
 struct QuotaLoop: ControllerArea {
-    /// Deletions that follow each other quickly are counted together.
+    /// The minimum time between two recounts of a quota, so that a burst of deletions causes only one recount.
     private static let pauseMilliseconds: Int64 = 250
     private static let periodMilliseconds: Int64 = 300_000
     private let caches: Caches
@@ -35,8 +35,8 @@ struct QuotaLoop: ControllerArea {
         }
     }
 
-    /// Reads the quota before it lists the objects: each object created later changes the quota, and then the update is
-    /// refused.
+    /// Recounts a quota's usage. The quota is read before the objects are listed: an object that is created later
+    /// changes the quota, so the update with the outdated count fails with a conflict.
     private static func count(_ known: JSON, _ served: [ServedResource], _ leader: ActingLeader) async -> Performed {
         do throws(StatusError) {
             let quota = try await leader.client.get(.resourceQuotas, namespace: known.namespace, name: known.name)

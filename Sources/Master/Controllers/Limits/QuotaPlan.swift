@@ -4,8 +4,8 @@
 import API
 
 enum QuotaPlan {
-    /// The quota with its status as it should be; nil when it is so already. `objects` by resource, as they were after
-    /// the quota's version was written: a create in between changes the quota, and the update is refused.
+    /// Returns the quota with a recounted status, or nil if the status is already correct. `objects` holds the
+    /// namespace's objects by resource, and must have been listed after `quota` was read.
     static func changes(_ quota: JSON, _ objects: [GroupVersionResource: [JSON]], now: Double) -> JSON? {
         let hard = quota["spec", "hard"] ?? [:]
         let scopes = QuotaScopes(quota["spec"])
@@ -42,7 +42,7 @@ enum QuotaPlan {
         let names = (quota["spec", "hard"]?.object ?? [:]).map(\.key)
         var found: [GroupVersionResource: GroupVersionResource] = [:]
         for one in served where one.isNamespaced && one.allows("list") {
-            // Versions of one resource hold the same objects.
+            // List only one version of each resource, because all versions contain the same objects.
             let stored = GroupVersionResource(one.resource.group, "", one.resource.resource)
             if found[stored] == nil && names.contains(where: { QuotaUsage.canUse($0, stored) }) {
                 found[stored] = one.resource

@@ -5,17 +5,18 @@
 import API
 
 package struct EndedServices: Sendable {
-    /// Deletions whose Endpoints were not visible yet; beyond this number they are forgotten, and the Endpoints stay.
+    /// The maximum size of `unseen`. When it is reached, all entries are forgotten and their Endpoints are not deleted.
     static let unseenMax = 1000
 
-    /// The uid of the Endpoints that a Service left, by key.
+    /// The UID of the Endpoints that each deleted Service left behind, by key.
     private var left: [String: String] = [:]
-    /// The revision at which a Service ended whose Endpoints were unknown, by key.
+    /// The revision at which a Service was deleted, by key, for Services whose Endpoints were not in the cache at that
+    /// time.
     private var unseen: [String: UInt64] = [:]
 
     package init() {}
 
-    /// `endpoints`: those of the same name, if the caches show any.
+    /// Records the deletion of a Service. `endpoints` is the cached Endpoints object of the same name, if there is one.
     package mutating func ended(_ key: String, at revision: UInt64, endpoints: JSON?) {
         if let endpoints {
             left[key] = endpoints.uid
@@ -25,7 +26,7 @@ package struct EndedServices: Sendable {
         unseen[key] = revision
     }
 
-    /// A Service of that name exists again.
+    /// Forgets a deletion, because a Service with this key exists again.
     package mutating func began(_ key: String) {
         left[key] = nil
         unseen[key] = nil
@@ -35,7 +36,7 @@ package struct EndedServices: Sendable {
         if left[endpoints.key] == endpoints.uid { left[endpoints.key] = nil }
     }
 
-    /// Whether these Endpoints are as old as a Service that is gone.
+    /// Whether these Endpoints were left behind by a deleted Service.
     package func left(_ endpoints: JSON) -> Bool {
         if let uid = left[endpoints.key] { return uid == endpoints.uid }
         guard let revision = unseen[endpoints.key], let own = UInt64(endpoints.resourceVersion) else { return false }

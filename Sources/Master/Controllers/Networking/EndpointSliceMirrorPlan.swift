@@ -4,12 +4,13 @@
 import API
 
 package enum EndpointSliceMirrorPlan {
-    /// `--mirroring-max-endpoints-per-subset`: further addresses get no traffic, and an event says so.
+    /// The equivalent of `--mirroring-max-endpoints-per-subset`. Further addresses are not mirrored, and an event
+    /// reports that.
     package static let endpointsMax = 1000
     static let manager = "endpointslicemirroring-controller.k8s.io"
     private static let kind = GroupVersionKind("", "v1", "Endpoints")
 
-    /// `slices`: those with the service's name.
+    /// `slices` are the EndpointSlices that are labelled with the Service's name.
     package static func changes(_ endpoints: JSON?, service: JSON?, slices: [JSON]) -> [Change] {
         let own = slices.filter { $0.labels[EndpointSlicePlan.managedBy] == manager && !$0.isBeingDeleted }
         guard let endpoints, !endpoints.isBeingDeleted, isMirrored(endpoints), let service,
@@ -17,7 +18,8 @@ package enum EndpointSliceMirrorPlan {
         else { return own.map(remove) }
         let (wanted, events) = wantedSlices(endpoints)
         var rest = own.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }
-        // A slice with the same ports is kept; only then may a slice of the same address family take others.
+        // Pair each wanted slice with an existing slice that has the same ports and address family. Then reuse any
+        // remaining slice of the same family for the wanted slices that have no partner.
         var pairs = wanted.map { slice -> (old: JSON?, new: JSON) in
             let i = rest.firstIndex { hasSamePorts($0, slice) && $0["addressType"] == slice["addressType"] }
             return (i.map { rest.remove(at: $0) }, slice)
@@ -57,7 +59,7 @@ package enum EndpointSliceMirrorPlan {
         return .update(.endpointSlices, changed)
     }
 
-    /// A slice for each set of ports and address family.
+    /// Builds one slice for each set of ports and address family, and warning events for skipped addresses.
     private static func wantedSlices(_ endpoints: JSON) -> ([JSON], events: [Change]) {
         var slices: [JSON] = []
         var skipped = 0
@@ -135,7 +137,7 @@ package enum EndpointSliceMirrorPlan {
     }
 }
 
-/// The addresses of Endpoints that have the same ports, however the subsets are cut.
+/// The addresses of an Endpoints object that share one set of ports, regardless of how its subsets group them.
 struct AddressGroup {
     struct Address: Hashable {
         var ip: String
@@ -147,8 +149,8 @@ struct AddressGroup {
     var addresses: [Address]
 
     static func all(in subsets: [JSON]) -> [AddressGroup] {
-        // By port, then by the identity of the address. An address that is listed both as ready and as not ready counts
-        // as not ready.
+        // Collect the addresses by port, and then by IP address and target UID. An address that is listed both as ready
+        // and as not ready counts as not ready.
         var byPort: [JSON: [String: Address]] = [:]
         for subset in subsets {
             let ports = subset["ports"]?.elements ?? []

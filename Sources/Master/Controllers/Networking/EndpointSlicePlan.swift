@@ -12,7 +12,7 @@ package enum EndpointSlicePlan {
     private static let headless = "service.kubernetes.io/headless"
     static let trigger = "endpoints.kubernetes.io/last-change-trigger-time"
 
-    /// `slices`: those with the service's name; `zones`: by node name.
+    /// `slices` are the EndpointSlices that are labelled with the Service's name. `zones` maps node names to zones.
     package static func changes(
         _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], now: Int64
     )
@@ -36,7 +36,8 @@ package enum EndpointSlicePlan {
         return changes
     }
 
-    /// The changes of the slices with addresses of one family; `used` gets those that stay.
+    /// Plans the slices of one address family. Adds the UIDs of the slices that it has dealt with to `used`; the caller
+    /// deletes all others.
     private static func changes(
         _ wanted: ServiceEndpoints, _ family: IPFamily, _ own: [JSON], _ used: inout Set<String>,
         _ zones: [String: String], _ now: Int64
@@ -94,7 +95,7 @@ package enum EndpointSlicePlan {
         return endpoint
     }
 
-    /// The zone and node whose traffic a ready endpoint takes first, when the service sets `trafficDistribution`.
+    /// Returns the topology hints of a ready endpoint, or nil if the Service's `trafficDistribution` asks for none.
     private static func hints(_ service: JSON, zone: String?, node: String) -> JSON? {
         let wish = service["spec", "trafficDistribution"]?.string ?? ""
         guard ["PreferClose", "PreferSameZone", "PreferSameNode"].contains(wish) else { return nil }
@@ -104,7 +105,8 @@ package enum EndpointSlicePlan {
         return hints == [:] ? nil : hints
     }
 
-    /// Spreads endpoints over the slices there are and those to be made.
+    /// Distributes the endpoints over the existing slices, and creates more slices if needed. One empty slice is kept
+    /// if there are no endpoints. `make` builds a slice from an existing one (or nil) and its endpoints.
     private static func fill(_ slices: [JSON], _ endpoints: [JSON], _ make: (JSON?, [JSON]) -> JSON) -> [Change] {
         var rest = Dictionary(endpoints.map { (identity($0), $0) }, uniquingKeysWith: { $1 })
         var contents = slices.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map { slice in

@@ -9,8 +9,9 @@ package enum EndpointsPlan {
     private static let overCapacity = "endpoints.kubernetes.io/over-capacity"
     private static let headless = "service.kubernetes.io/headless"
 
-    /// `service` is nil when it is gone; `existing` is the Endpoints object of the same name. `isLeft`: a Service that
-    /// is gone had it, whoever wrote it.
+    /// `service` is nil if the Service does not exist, and `existing` is the Endpoints object of the same name.
+    /// `isLeft` means that `existing` belonged to a deleted Service; it is then deleted even if this controller did not
+    /// write it.
     package static func changes(
         _ service: JSON?, pods: [PodView], existing: JSON?, isLeft: Bool = false, now: Int64
     ) -> [Change] {

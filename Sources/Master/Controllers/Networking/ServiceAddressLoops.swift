@@ -28,7 +28,8 @@ struct ServiceAddressLoops: ControllerArea {
         }
     }
 
-    /// The addresses of all Services, as of now: the last one may have been allocated just before the deletion began.
+    /// Returns the addresses of all Services, after bringing the caches up to date: an address may have been allocated
+    /// just before the ServiceCIDR's deletion began.
     private static func inUse(_ caches: Caches, _ leader: ActingLeader) async -> [IPAddress] {
         await leader.client.bringUpToDate([caches.services.copy, caches.serviceAddresses.copy])
         let objects = caches.serviceAddresses.all.filter(\.isAllocated).map(\.target.name)
@@ -45,7 +46,7 @@ struct ServiceAddressLoops: ControllerArea {
     func connect() {
         caches.serviceRanges.onChange { [ranges, services, caches] key, old, new in
             ranges.enqueue(key)
-            // Addresses outside every range are judged again.
+            // Recheck all Services when the ranges change, because an address may now be inside or outside them.
             if old?["spec"] != new?["spec"] { for key in caches.services.keys { services.enqueue(key) } }
         }
         caches.services.onChange { [services] key, old, new in

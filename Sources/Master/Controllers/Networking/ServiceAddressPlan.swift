@@ -1,18 +1,19 @@
-// Repairs IPAddress objects: each address of a Service has one that refers to the Service, and none is left behind.
-// Services that were written by releases without IPAddresses get theirs here. The events are upstream's. No I/O.
+// Repairs IPAddress objects: every cluster IP must have an IPAddress that refers to its Service, and leaked IPAddresses
+// are deleted. This also creates the IPAddresses for Services from releases that had none. The events match
+// Kubernetes'. No I/O.
 
 import API
 
 enum ServiceAddressPlan {
-    /// A Service and its IPAddress are written together, but one cache may show its object before the other does. A
-    /// younger one is looked at again after this time.
+    /// The minimum age at which an object is repaired. A Service and its IPAddress are written together, but one cache
+    /// may show its object before the other does.
     static let settleMilliseconds: Int64 = 2000
 
-    /// The caches as a plan sees them.
+    /// The cached objects that the plan reads.
     struct Known {
         var ranges: [CIDR]
         var address: (String) -> AddressView?
-        /// By `namespace/name`.
+        /// Looks up a Service by `namespace/name`.
         var service: (String) -> JSON?
         var now: Int64
 
@@ -20,7 +21,7 @@ enum ServiceAddressPlan {
     }
 
     static func changes(of service: JSON, _ known: Known) -> [Change] {
-        // Before the first ServiceCIDR exists every address would seem to be outside.
+        // Do nothing until a ServiceCIDR exists, because every address would seem to be out of range.
         if service.isBeingDeleted || known.ranges.isEmpty { return [] }
         return ServiceAddress.all(of: service).flatMap { text -> [Change] in
             guard let address = IPAddress(text) else { return [] }

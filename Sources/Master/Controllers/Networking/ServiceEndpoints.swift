@@ -44,8 +44,8 @@ struct ServiceEndpoints: Sendable {
         return families.isEmpty ? [.v4] : families
     }
 
-    /// `family`: the one of the pods' addresses; nil: the service's primary one. The result is nil for services without
-    /// a selector: others write their endpoints.
+    /// Selects the pods' addresses of `family`, or of the Service's primary family if that is nil. Returns nil for an
+    /// ExternalName Service and for a Service without a selector, whose endpoints are managed by users.
     init?(_ service: JSON, pods: [PodView], family: IPFamily? = nil) {
         let selector = service["spec", "selector"]?.stringMap ?? [:]
         guard !selector.isEmpty, service["spec", "type"]?.string != "ExternalName" else { return nil }
@@ -64,7 +64,8 @@ struct ServiceEndpoints: Sendable {
         }
     }
 
-    /// A target port by number, by the name of a container's port, or the service's own.
+    /// Resolves a Service port's `targetPort` for a pod; the default is the Service port itself. Returns nil if the
+    /// target is a name that the pod does not have.
     private static func resolve(_ port: JSON, _ pod: PodView) -> EndpointPort? {
         let transport = port["protocol"]?.string ?? "TCP"
         let target = port["targetPort"]
@@ -86,7 +87,7 @@ extension ServiceBackend {
         ["kind": "Pod", "namespace": .string(pod.namespace), "name": .string(pod.name), "uid": .string(pod.uid)]
     }
 
-    /// The name by which DNS knows the pod, when it belongs to this service's subdomain.
+    /// The pod's hostname if its `subdomain` is this Service, and otherwise nil.
     func hostname(in service: JSON) -> String? {
         !pod.hostname.isEmpty && pod.subdomain == service.name ? pod.hostname : nil
     }

@@ -49,7 +49,7 @@ struct ServiceLoops: ControllerArea {
         }
     }
 
-    /// The key is that of the Endpoints, which have the service's name.
+    /// Creates the mirroring controller. Its queue key is the key of the Endpoints, which equals that of the Service.
     private static func mirrors(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("endpoint-slice-mirroring-controller", setup, seed: { caches.endpoints.keys }) { key, leader in
@@ -101,7 +101,7 @@ struct ServiceLoops: ControllerArea {
         }
     }
 
-    /// Whether the change of a pod leaves its endpoints as they are.
+    /// Whether a pod update changes none of the fields that affect endpoints.
     private static func areAlike(_ old: PodView?, _ new: PodView?) -> Bool {
         guard let old, let new else { return false }
         return old.uid == new.uid && old.labels == new.labels && old.isReady == new.isReady

@@ -18,15 +18,17 @@ package struct EvictionPace: Sendable {
         var lastGrant: Int64?
     }
     private var zones: [String: Zone] = [:]
-    /// Nodes that may have the taint NoExecute, until they are ready again.
+    /// The unready nodes that have been cleared to get the NoExecute taint. A node leaves the set when it is ready
+    /// again.
     private var granted: Set<String> = []
-    /// No node at all is ready: the master is cut off, and nothing is evicted.
+    /// Whether no node at all is ready. The masters are then probably cut off from the network, so nothing is evicted.
     package private(set) var isSuspended = false
 
     package init() {}
 
-    /// Takes the readiness of all nodes; returns true when the first node answers again after all were silent. Every
-    /// node then gets a new grace period, since this master was cut off from all of them.
+    /// Updates the health of the zones from the readiness of all nodes. Returns true if a node is ready again after
+    /// none was. The caller must then give every node a new grace period, because this master may have been cut off
+    /// from all of them.
     package mutating func observe(
         _ nodes: [(name: String, zone: String, isReady: Bool)], _ options: NodeLifecycleOptions
     )
@@ -52,26 +54,26 @@ package struct EvictionPace: Sendable {
         return unready > 2 && share >= options.unhealthyZoneThreshold ? .partlyDisrupted : .normal
     }
 
-    /// Whether an unready node may get the taint that evicts its pods. A node that was granted this once does not wait
-    /// for the pace again.
+    /// Whether an unready node may get the NoExecute taint now. The rate limit applies only to a node's first request.
     package mutating func grants(_ node: String, in zone: String, now: Int64, _ options: NodeLifecycleOptions) -> Bool {
         guard !isSuspended else { return false }
         if granted.contains(node) { return true }
         let state = zones[zone] ?? Zone()
         guard let pause = options.evictionPause(state.health, nodes: state.nodes) else { return false }
-        // A grant in the future means that the clock was set back.
+        // Ignore a `lastGrant` in the future, which means that the clock was set back.
         if let last = state.lastGrant, (0..<pause).contains(now &- last) { return false }
         zones[zone, default: state].lastGrant = now
         granted.insert(node)
         return true
     }
 
-    /// Grants the eviction to a node that has the taint already, from an earlier leader.
+    /// Exempts a node from the rate limit because it already has the taint, for example from an earlier leader.
     package mutating func keep(_ node: String) { if !isSuspended { granted.insert(node) } }
 }
 
 extension NodeLifecycleOptions {
-    /// Milliseconds between two nodes of a zone, nil when none may lose its pods.
+    /// The minimum time in milliseconds between the evictions of two nodes in a zone; nil if the zone allows no
+    /// evictions.
     func evictionPause(_ health: ZoneHealth, nodes: Int) -> Int64? {
         let isSlow = health == .partlyDisrupted
         if isSlow && nodes <= largeClusterNodes { return nil }

@@ -1,12 +1,12 @@
-// Gives each node a range of pod addresses of each family: the lowest free one, so that equal histories give equal
-// ranges. No range is given twice, because the controller plans all nodes under one queue key, and waits until its
-// cache shows the last assignment. No I/O.
+// Assigns each node a pod CIDR for each IP family. It takes the lowest free CIDR, so the result is deterministic. No
+// CIDR is assigned twice, because the controller plans all nodes under one queue key and waits until its cache shows
+// the last assignment. No I/O.
 
 import API
 
 package enum NodeIPAMPlan {
-    /// `ranges`: one for each family, the primary one first. A node that has ranges keeps them, and gets one of a
-    /// family that the cluster has got since.
+    /// `ranges` has the cluster CIDR of each IP family, the primary one first. A node keeps the pod CIDRs that it has,
+    /// and gets one for each family that it lacks.
     package static func changes(_ nodes: [NodeView], _ ranges: [PodRange]) -> [Change] {
         var pools = ranges.map { Pool(range: $0) }
         for text in nodes.flatMap(\.podCIDRs) { for i in pools.indices { pools[i].markUsed(text) } }
@@ -33,10 +33,10 @@ package enum NodeIPAMPlan {
         return changes
     }
 
-    /// Whether a node lacks a range.
+    /// Whether a node has fewer pod CIDRs than the cluster has IP families.
     static func isIncomplete(_ node: NodeView, _ ranges: [PodRange]) -> Bool { node.podCIDRs.count < ranges.count }
 
-    /// The parts of one range, and those that nodes have.
+    /// The allocator for one cluster CIDR. It identifies each per-node CIDR by its index.
     private struct Pool {
         let range: PodRange
         private var used: Set<UInt32> = []
@@ -48,7 +48,7 @@ package enum NodeIPAMPlan {
             if let indexes = range.indexes(of: text) { used.formUnion(indexes) }
         }
 
-        /// Skips the used parts; false if none is free.
+        /// Moves `next` to the first free index. Returns false if none is free.
         mutating func advanceToFree() -> Bool {
             while next < range.count && used.contains(next) { next += 1 }
             return next < range.count

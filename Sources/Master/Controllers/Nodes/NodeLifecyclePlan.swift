@@ -10,19 +10,19 @@ package struct NodeChanges: Sendable, Hashable {
     package var changes: [Change]
 }
 
-/// The leader's memory of the nodes from round to round. No I/O.
+/// The state that the leader keeps about nodes between rounds. No I/O.
 package struct NodeMemory: Sendable {
     package var pace = EvictionPace()
-    /// Nodes that were ready when last looked at.
+    /// The nodes that were ready in the previous round.
     private var ready: Set<String> = []
-    /// Nodes whose pods are still to be marked: the last attempt failed.
+    /// The nodes that became unready and whose pods have not yet been successfully marked as not ready.
     private var owed: Set<String> = []
-    /// nil before the first look.
+    /// The names of all nodes in the previous round; nil before the first round.
     private var known: Set<String>?
 
     package init() {}
 
-    /// Whether a node has stopped being ready and its pods do not show it yet.
+    /// Records a node's readiness. Returns true if the node has become unready and its pods have yet to be marked.
     mutating func turnsUnready(_ node: String, isReady: Bool) -> Bool {
         guard !isReady else {
             ready.insert(node)
@@ -33,10 +33,10 @@ package struct NodeMemory: Sendable {
         return owed.contains(node)
     }
 
-    /// The pods of a node were marked.
+    /// Records that the pods of a node have been marked as not ready.
     package mutating func settled(_ node: String) { owed.remove(node) }
 
-    /// Nodes that came and went since the last look; at the first look none did.
+    /// Returns the nodes that were added or deleted since the previous round. The first round reports none.
     mutating func differences(_ nodes: [NodeView]) -> (added: [NodeView], gone: [String]) {
         let names = Set(nodes.map(\.name))
         defer { known = names }
@@ -76,11 +76,12 @@ package struct NodeLifecyclePlan: Sendable {
     /// The result of one round.
     package struct Round: Sendable {
         package var nodes: [NodeChanges] = []
-        /// The first node answers again after all were silent: the silence of all nodes counts from now on.
+        /// Whether a node is ready again after none was. The caller must then restart the grace period of all nodes.
         package var restartsGrace = false
     }
 
-    /// `silence`: milliseconds since a node's last heartbeat; `pods`: those on a node.
+    /// Plans one round for all nodes. Given a node's name, `silence` returns the milliseconds since its last heartbeat,
+    /// and `pods` returns its pods.
     package func round(
         _ nodes: [NodeView], _ memory: inout NodeMemory, silence: (String) -> Int64, pods: (String) -> [PodView]
     ) -> Round {
@@ -96,7 +97,8 @@ package struct NodeLifecyclePlan: Sendable {
             registration($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
         }
         for node in nodes {
-            // Taints come first: their update requires the cached version, which the status patch would change.
+            // Patch the taints first, because that patch requires the cached resourceVersion, which the status patch
+            // would change.
             var changes = taint(node, ready: ready(node), &memory.pace)
             let isSilent = silent.contains(node.name)
             if isSilent { changes += markUnknown(node) }
@@ -141,8 +143,8 @@ package struct NodeLifecyclePlan: Sendable {
         return [.patch(.nodes, node.target, subresource: "status", .strategic, patch)]
     }
 
-    /// Taints that follow from conditions; other taints stay. The taint NoExecute, which evicts, comes at the pace of
-    /// the zone.
+    /// Updates the taints that reflect the node's conditions, and leaves other taints alone. The NoExecute taint, which
+    /// evicts pods, is subject to the zone's rate limit.
     private func taint(_ node: NodeView, ready: String, _ pace: inout EvictionPace) -> [Change] {
         var wanted: [Taint] = []
         let key = ready == "False" ? Self.notReady : Self.unreachable

@@ -8,7 +8,8 @@ import Synchronization
 struct NodeLoops: ControllerArea {
     private static let everything = "all"
     private static let garbageMilliseconds: Int64 = 20_000
-    /// A machine may become a master after it became a node.
+    /// The interval between checks of the node roles. No Node event reports that a node's machine has also become a
+    /// master.
     private static let rolesMilliseconds: Int64 = 20_000
     private let caches: Caches
     private let health: Shared<NodeHealth>
@@ -51,7 +52,7 @@ struct NodeLoops: ControllerArea {
             plan.finishedMax = options.finishedPodsMax
             var performed = await leader.perform(
                 apart: plan.changes(bound, nodes: nodes, missingSince: since, now: now))
-            // Pods that have changed since are judged in the next round.
+            // A conflict needs no retry, because the next round sees the changed pod.
             performed.failures.removeAll { $0.error.isConflict }
             performed.again = Self.garbageMilliseconds
             return performed

@@ -4,10 +4,10 @@
 import API
 
 package enum NodeRolePlan {
-    /// The label, and the taint that keeps pods away that do not tolerate masters.
+    /// The key of both the control-plane label and the control-plane taint.
     package static let controlPlane = "node-role.kubernetes.io/control-plane"
 
-    /// `masters`: their names. The node of a master `M1` is `m1`.
+    /// `masters` holds the masters' names. They are compared in lower case: the node of a master `M1` is `m1`.
     package static func changes(_ nodes: [NodeView], masters: Set<String>) -> [Change] {
         let masters = Set(masters.map { $0.lowercased() })
         return nodes.filter { masters.contains($0.name) && $0.labels[controlPlane] == nil }.sorted { $0.name < $1.name }

@@ -5,7 +5,8 @@ import API
 
 /// The leader's memory of the taints of one node.
 package struct TaintMemory: Sendable {
-    /// When each taint was set, or first seen if it has no `timeAdded`: `kubectl taint` writes none.
+    /// The time at which each NoExecute taint was added. For a taint without `timeAdded`, such as one from `kubectl
+    /// taint`, it is the time at which this leader first saw the taint.
     private var seen: [Taint: Int64] = [:]
     /// Keys of the pods that have a deadline.
     private var waiting: Set<String> = []
@@ -17,7 +18,8 @@ package struct TaintMemory: Sendable {
     /// The changes for the pods of the node.
     package mutating func changes(_ node: NodeView, _ pods: [PodView], now: Int64) -> [[Change]] {
         let taints = node.taints.filter { $0.taint.effect == "NoExecute" }
-        // A time in the future comes from a clock that was ahead; the taint then counts from its first sight.
+        // Ignore a `timeAdded` in the future, which comes from a clock that was ahead, and use the time at which the
+        // taint was first seen.
         let times = taints.map { timed in
             (timed.taint, timed.since.flatMap { $0 <= now ? $0 : nil } ?? min(seen[timed.taint] ?? now, now))
         }
@@ -42,14 +44,16 @@ package struct TaintMemory: Sendable {
 }
 
 enum TaintEvictionPlan {
-    /// A pod that arrived further in the future was bound by a master with a wrong clock.
+    /// The tolerated clock skew in milliseconds. A pod's scheduling time is ignored if it lies further in the future
+    /// than this.
     private static let skewMax: Int64 = 60_000
 
-    /// nil: the pod may stay forever. `taints`: since when each is there.
+    /// Returns the time at which the pod must be evicted, or nil if it may stay. `taints` maps each taint to the time
+    /// at which it was added.
     static func deadline(of pod: PodView, _ taints: [Taint: Int64], now: Int64) -> Int64? {
         var earliest: Int64?
         for (taint, since) in taints {
-            // The first toleration that fits counts.
+            // Only the first matching toleration counts.
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
             guard let seconds = pod.tolerationSeconds[i] else { continue }
             // For a pod that arrived after the taint, the toleration counts from its arrival.

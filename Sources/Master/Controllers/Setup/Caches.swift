@@ -7,7 +7,7 @@ import API
 package final class Caches: Sendable {
     /// The ConfigMap in each namespace with the cluster's CA.
     static let rootCAName = "kube-root-ca.crt"
-    /// The signer of the bundles of the API server's own CA.
+    /// The signer name of the ClusterTrustBundles that contain the API server's CA.
     static let servingSigner = "kubernetes.io/kube-apiserver-serving"
 
     package let pods: Shelf<PodView>
@@ -26,7 +26,7 @@ package final class Caches: Sendable {
     let rootCAs: Shelf<JSON>
     package let clusterRoles: Shelf<JSON>
     let signingRequests: Shelf<JSON>
-    /// The bundles of the API server's own CA.
+    /// The ClusterTrustBundles that contain the API server's CA.
     let servingBundles: Shelf<JSON>
     let podCertificates: Shelf<Aged>
     let bootstrapTokens: Shelf<BootstrapToken>

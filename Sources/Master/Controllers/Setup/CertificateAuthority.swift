@@ -22,18 +22,21 @@ package struct RequestedIdentity: Sendable, Hashable {
     }
 }
 
-/// The CA as the controllers see it. Requests travel as in the object: base64 of PEM; certificates likewise.
+/// The CA's operations that the controllers need. Requests and certificates are base64-encoded PEM, as in a
+/// CertificateSigningRequest.
 package struct CertificateAuthority: Sendable {
-    /// Reads `spec.request`; nil when it is no request.
+    /// Parses `spec.request`. Returns nil if it is not a valid certificate request.
     package var inspect: @Sendable (_ request: String) -> RequestedIdentity?
-    /// Signs `spec.request` for `usages` and at most `seconds` (nil: the default); gives `status.certificate`.
+    /// Signs `spec.request` and returns the value for `status.certificate`. `seconds` limits the certificate's
+    /// lifetime; nil selects the default.
     package var sign:
         @Sendable (_ request: String, _ signer: String, _ usages: [String], _ seconds: Int64?) async throws -> String
-    /// Approve `kubernetes.io/kubelet-serving` too, for a node's own names.
+    /// Whether `kubernetes.io/kubelet-serving` requests for a node's own name and addresses are approved automatically.
     package var approvesServing: Bool
     /// The names and addresses that no kubelet's serving certificate may contain.
     package var taken: @Sendable () -> TakenNames
-    /// The name of the Secret in kube-system that exists when a bootstrap token, given by its ID, is for masters.
+    /// Maps a bootstrap token's ID to the name of a Secret in kube-system. That Secret exists only if the token is for
+    /// joining masters.
     package var masterTicket: @Sendable (_ token: String) -> String
 
     package init(
@@ -54,13 +57,13 @@ package struct CertificateAuthority: Sendable {
 
 /// The names and addresses of masters and Services. No kubelet's serving certificate may contain them.
 package struct TakenNames: Sendable, Hashable {
-    /// `kubernetes.default.svc`, `localhost`, names of masters' hosts.
+    /// Reserved DNS names, such as `kubernetes.default.svc`, `localhost` and the masters' host names.
     package var names: Set<String>
-    /// Addresses of services and pods.
+    /// The Service and pod CIDRs.
     package var ranges: [CIDR]
     /// Addresses of each master, by its name. One machine may be a master and a node of the same name.
     package var masters: [String: Set<String>]
-    /// Addresses by which clients reach the masters besides.
+    /// Other addresses under which clients reach the masters, such as that of a load balancer.
     package var shared: Set<String> = []
 
     package init(names: Set<String> = [], ranges: [CIDR] = [], masters: [String: Set<String>] = [:]) {
@@ -69,7 +72,7 @@ package struct TakenNames: Sendable, Hashable {
         self.masters = masters
     }
 
-    /// Whose address it is, if not the node's; nil: it may be the node's.
+    /// Describes the owner of an address, for an error message. Returns nil if `node` may use the address.
     func owner(of text: String, for node: String) -> String? {
         guard let address = IPAddress(text), !address.isLoopback, !address.isUnspecified, !address.isMulticast else {
             return "no machine"

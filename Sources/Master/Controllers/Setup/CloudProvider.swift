@@ -48,14 +48,15 @@ package struct CloudError: Error, Sendable, Hashable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// A cloud. Every call may be repeated: effects outside the store are not fenced and must be idempotent.
+/// A cloud provider. Every call must be idempotent, because it may be repeated, even by a master that has just lost
+/// leadership.
 package protocol CloudProvider: Sendable {
     var name: String { get }
     /// Whether the workers must announce the addresses of load balancers on their network (ARP, neighbour discovery).
     var isAnnouncedByWorkers: Bool { get }
     func instance(node: String, providerID: String) async throws(CloudError) -> CloudAnswer
-    /// Creates or updates the load balancer of a Service and returns its addresses; nil if the provider has no load
-    /// balancers. `taken`: the addresses of all services, by `namespace/name`.
+    /// Creates or updates the load balancer of a Service and returns its addresses, or nil if the provider has no load
+    /// balancers. `taken` holds the addresses of all Services, by `namespace/name`.
     func ensureLoadBalancer(
         _ service: JSON, nodes: [String], taken: [String: [String]]
     ) async throws(CloudError)

@@ -8,29 +8,30 @@ package struct ControllerOptions: Sendable {
     /// The master's name, shown as holder of the Lease `kube-controller-manager`.
     package var identity: String
     package var nodeLifecycle = NodeLifecycleOptions()
-    /// `--cluster-cidr` and the mask sizes: one range for each family, the primary one first; none: nodes get no
-    /// ranges.
+    /// The `--cluster-cidr` and node mask size of each IP family, the primary one first. If empty, nodes get no pod
+    /// CIDRs.
     package var podRanges = [PodRange()].compactMap(\.self)
     /// `--terminated-pod-gc-threshold`.
     var finishedPodsMax = 12_500
-    /// The names of the masters. Pods of kube-system that name one show its components, and need no node.
+    /// Returns the names of the masters. Pods in kube-system with such a `nodeName` represent the master's components,
+    /// and are not garbage-collected for lack of a Node.
     package var masters: @Sendable () -> Set<String> = { [] }
-    /// PEM of the cluster's CA, published in every namespace; empty: not published.
+    /// The cluster's CA as PEM, which is published in every namespace. If empty, nothing is published.
     package var rootCA: String
     /// Everything that the API server serves, for namespace deletion and garbage collection.
     package var served: ServedResources
     /// Approves and signs kubelets' certificates; nil: this master does neither.
     package var authority: CertificateAuthority?
-    /// Signs the claims of tokens that Secrets hold; nil: such Secrets are not filled.
+    /// Signs the tokens for service account token Secrets. If nil, such Secrets are not filled.
     package var signToken: (@Sendable (_ claims: JSON) throws -> String)?
     /// The JWT headers of trusted signing keys. A Secret whose token has another header gets a new token. If empty, no
     /// token is replaced.
     package var tokenHeaders: Set<String> = []
-    /// nil: there is no cloud.
+    /// The cloud provider, if one is configured.
     package var cloud: (any CloudProvider)?
-    /// The type errors in the expressions of a ValidatingAdmissionPolicy; nil: its status is not written.
+    /// Returns the type errors in the expressions of a ValidatingAdmissionPolicy. If nil, no policy status is written.
     package var checkTypes: (@Sendable (_ policy: JSON) -> [JSON])?
-    /// Whether the CAs of a `clientConfig` can be used.
+    /// Whether the `caBundle` of a webhook's `clientConfig` is usable.
     package var canTrust: @Sendable (_ client: JSON) -> Bool = { _ in true }
     /// Receives the observations for the controllers' metrics.
     package var measure: @Sendable (Measure) -> Void = { _ in }

@@ -3,8 +3,8 @@
 
 import API
 
-/// The caches and settings for new controllers, and the list of their loops. A `Loop` can be made only with it, so that
-/// leadership starts and stops each one.
+/// The caches and settings from which controllers are built. Every `Loop` registers here when it is created, so that
+/// all loops are started and stopped with leadership.
 package final class ControllerSetup {
     let caches: Caches
     let collector: GarbageCollector

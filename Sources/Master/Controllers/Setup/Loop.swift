@@ -48,7 +48,7 @@ package final class Loop: Sendable {
         setup.add(self)
     }
 
-    /// The work of its queue so far.
+    /// The current statistics of the work queue.
     var figures: QueueFigures {
         state.withLock { state in
             var figures = state.figures
@@ -70,7 +70,7 @@ package final class Loop: Sendable {
             state = State(leader: leader.named(name), term: state.term + 1, figures: state.figures)
             return state.term
         }
-        // From now on changes enqueue their keys, so no object that appears during the listing is missed.
+        // List the keys only after activation. Changes enqueue their own keys from now on, so no object is missed.
         let keys = seed()
         state.withLock { state in
             guard state.term == term else { return }
@@ -96,12 +96,12 @@ package final class Loop: Sendable {
             $0.term == term ? $0.expectations.open(for: key, now: SteadyTime.milliseconds) : nil
         }
         guard let open else { return }
-        // The loop reads the caches without holding its own lock: their handlers take it while they hold the caches'
-        // locks.
+        // Check the caches without holding the loop's lock, to avoid a deadlock: cache handlers take that lock while
+        // they hold a cache's lock.
         guard open.allSatisfy({ caches.isMet($0) }) else { return finish(key, Performed(again: 5), term) }
         state.withLock { if $0.term == term { $0.expectations.met(for: key) } }
         let performed = await work(key, leader)
-        // The object may still be created. A plan that does not see it would create a second one.
+        // A creation that timed out may still succeed. Wait for its outcome, or the next plan could create a duplicate.
         if performed.failures.contains(where: \.isCreationInDoubt) { await leader.settleWrites(caches.copies) }
         finish(key, performed, term)
     }

@@ -9,7 +9,8 @@ package struct NodeHealth: Sendable {
         var seenAt: Int64
     }
     private var signs: [String: Sign] = [:]
-    /// Nodes get a full grace period after leadership changed: without a leader kubelets could not renew their leases.
+    /// The start of the current grace period for all nodes. It restarts when leadership changes, because kubelets
+    /// cannot renew their Leases without a leader.
     private var startedAt: Int64 = 0
     private var lookedAt: Int64?
 

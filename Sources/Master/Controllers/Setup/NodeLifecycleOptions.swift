@@ -8,13 +8,13 @@ package struct NodeLifecycleOptions: Sendable, Hashable {
     package var gracePeriodMilliseconds: Int64 = 8_000
     /// `--node-startup-grace-period`: for nodes that have never posted a status.
     var startupGracePeriodMilliseconds: Int64 = 60_000
-    /// `--node-eviction-rate`: nodes a second that lose their pods, in each zone.
+    /// `--node-eviction-rate`: the number of nodes per second, in each zone, whose pods are evicted.
     var evictionsPerSecond = 0.1
-    /// `--secondary-node-eviction-rate`: the same in a large zone that is partly disrupted.
+    /// `--secondary-node-eviction-rate`: the eviction rate in a large zone that is partly disrupted.
     var secondaryEvictionsPerSecond = 0.01
-    /// `--unhealthy-zone-threshold`: from this share of unready nodes on, a zone is partly disrupted.
+    /// `--unhealthy-zone-threshold`: the fraction of unready nodes at which a zone counts as partly disrupted.
     var unhealthyZoneThreshold = 0.55
-    /// `--large-cluster-size-threshold`: a smaller zone that is partly disrupted evicts nothing.
+    /// `--large-cluster-size-threshold`: a partly disrupted zone with at most this many nodes evicts nothing.
     var largeClusterNodes = 50
 
     package init() {}

@@ -6,7 +6,8 @@ package struct QueueFigures: Sendable {
 
     package var depth = 0
     package var adds = 0
-    /// Keys by the time that they waited, each counted once; longer ones are in `waits` alone.
+    /// The number of keys in each bucket of waiting time, not cumulative. A wait beyond the last bound is counted only
+    /// in `waits`.
     package private(set) var buckets = [UInt64](repeating: 0, count: seconds.count)
     package private(set) var waits: UInt64 = 0
     package private(set) var waitedSeconds = 0.0

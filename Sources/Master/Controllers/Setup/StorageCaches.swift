@@ -30,7 +30,8 @@ package final class StorageCaches: Sendable {
         }
     }
 
-    /// The name of the default class. Of several the newest counts, then the first by name, as in admission.
+    /// The name of the default StorageClass. If there are several, the newest wins and ties go to the first name, as in
+    /// admission.
     var defaultClass: String? {
         func created(_ object: JSON) -> String { object["metadata", "creationTimestamp"]?.string ?? "" }
         return classes.all.filter(\.isDefaultStorageClass).min { left, right in
@@ -42,7 +43,7 @@ package final class StorageCaches: Sendable {
 extension JSON {
     private static let classAnnotation = "volume.beta.kubernetes.io/storage-class"
 
-    /// The class of a claim or volume; "": none.
+    /// The storage class of a claim or volume; "" if it has none.
     var storageClassName: String {
         annotations[Self.classAnnotation] ?? self["spec", "storageClassName"]?.string ?? ""
     }

@@ -3,16 +3,16 @@
 
 import API
 
-/// The objects that decide about one volume.
+/// The objects from which the attachments of one volume are planned.
 package struct AttachWorld {
     package var volume: JSON
-    /// The CSIDriver; nil: the driver has none, and its volumes are attached.
+    /// The volume's CSIDriver object, if it exists. Without one, attachment is assumed to be required.
     package var driver: JSON?
-    /// Those of the volume.
+    /// The volume's VolumeAttachments.
     package var attachments: [JSON]
     /// Pods that use the volume's claim.
     package var pods: [PodView]
-    /// The nodes of those pods and attachments; one that is gone is missing.
+    /// The Nodes of those pods and attachments, by name. Deleted Nodes have no entry.
     package var nodes: [String: JSON]
     package var now: Int64
 
@@ -21,7 +21,7 @@ package struct AttachWorld {
         (self.pods, self.nodes, self.now) = (pods, nodes, now)
     }
 
-    /// Nodes that the plan has to know.
+    /// The names of the nodes that the pods and attachments refer to.
     static func places(_ pods: [PodView], _ attachments: [JSON]) -> Set<String> {
         Set(pods.map(\.nodeName) + attachments.compactMap { $0["spec", "nodeName"]?.string }).subtracting([""])
     }
@@ -66,26 +66,28 @@ package enum AttachPlan {
     }
 }
 
-/// One volume and its users.
+/// Plans the changes for the attachments of one volume.
 private struct AttachedOne {
     var world: AttachWorld
-    /// In the status of Nodes.
+    /// The volume's name in a Node's `volumesAttached` and `volumesInUse`.
     var key: String
     var users: [PodView]
 
-    /// Several nodes may have the volume at once.
+    /// Whether the volume may be attached to several nodes at once.
     var isShared: Bool {
         let modes = world.volume["spec", "accessModes"]?.elements ?? []
         return modes.isEmpty || modes.contains("ReadWriteMany") || modes.contains("ReadOnlyMany")
     }
 
+    /// Returns an event for each pod that uses the volume on the node.
     private func tell(_ node: String, warning: Bool = false, _ reason: String, _ message: String) -> [Change] {
         users.filter { $0.nodeName == node }.map { .event($0, warning: warning, reason, message) }
     }
 
     private var name: String { Go.quote(world.volume.name) }
 
-    /// Tells the node, and the pods there, what became of an attachment.
+    /// Reports the state of an attachment: adds an attached volume to the Node's status, and records events on the pods
+    /// there.
     func follow(_ attachment: JSON, _ place: String) -> [Change] {
         if attachment.isBeingDeleted { return [] }  // once it is gone a new one is made
         guard attachment["status", "attached"] == true else {
@@ -98,7 +100,7 @@ private struct AttachedOne {
         return [write(AttachedVolume.attached(to: node) + [key], node)] + tell(place, "SuccessfulAttachVolume", text)
     }
 
-    /// Fails when the Node has changed since it was read.
+    /// Patches the Node's `volumesAttached`. The patch fails if the Node has changed since it was read.
     private func write(_ names: [String], _ node: JSON) -> Change {
         let patch: JSON = [
             "metadata": ["resourceVersion": .string(node.resourceVersion)],
@@ -134,7 +136,8 @@ private struct AttachedOne {
         return world.now &- since >= AttachPlan.silentMilliseconds
     }
 
-    /// Events that tell pods on other nodes where the volume is attached.
+    /// Returns Multi-Attach warnings for the pods on `nodes`, which must wait because the volume is in use on
+    /// `holders`.
     func refusals(_ nodes: Set<String>, _ holders: Set<String>) -> [Change] {
         let pods = users.filter { holders.contains($0.nodeName) }.map(\.name).sorted()
         guard !pods.isEmpty else { return [] }

@@ -4,12 +4,12 @@
 
 import API
 
-/// The objects that decide about one claim.
+/// The objects from which the binding of one claim is planned.
 struct ClaimWorld {
     var claim: JSON
-    /// The volume that the claim names.
+    /// The volume in the claim's `spec.volumeName`.
     var named: JSON?
-    /// Volumes that name the claim.
+    /// The volumes whose `claimRef` names the claim.
     var reserved: [JSON]
     /// Volumes of the claim's class.
     var candidates: [JSON]
@@ -18,7 +18,7 @@ struct ClaimWorld {
     var defaultClass: String?
     /// The node that the scheduler chose for the claim's first pod.
     var node: NodeView?
-    /// Nodes that could hold a volume that is not bound to a pod yet.
+    /// The ready, schedulable nodes. A local volume is created on one of them if the scheduler has not selected a node.
     var nodes: [NodeView]
 }
 
@@ -46,7 +46,7 @@ enum ClaimPlan {
         }
         if let volume = VolumeMatch.best(for: claim, world.candidates, on: world.node) { return bind(volume, claim) }
         if !claim.namesStorageClass, let name = world.defaultClass {
-            // The claim is older than the default class (KEP-3333).
+            // Assign the default class retroactively to a claim that was created before that class (KEP-3333).
             var changed = claim
             changed["spec", "storageClassName"] = .string(name)
             return [.update(.persistentVolumeClaims, changed)]
@@ -58,7 +58,7 @@ enum ClaimPlan {
         "Cannot bind to requested volume \(Go.quote(volume.name)): \(problem)"
     }
 
-    /// A claim whose author chose the volume.
+    /// Binds a claim whose `spec.volumeName` was set by the user.
     private static func named(_ world: ClaimWorld) -> [Change] {
         let claim = world.claim
         guard let volume = world.named else { return pending(claim) + [.again(milliseconds: 15_000)] }

@@ -32,14 +32,15 @@ enum ClaimProvision {
         [.event(claim, warning: true, "ProvisioningFailed", message), .again(milliseconds: 15_000)]
     }
 
-    /// The chosen node cannot provide the volume or is gone, so the scheduler must choose again.
+    /// Removes the claim's `selected-node` annotation, so that the scheduler chooses again. Used when the node is gone
+    /// or cannot provide the volume.
     private static func unselect(_ claim: JSON) -> [Change] {
         var changed = claim
         changed["metadata", "annotations", LocalStorage.selectedNode] = nil
         return [.update(.persistentVolumeClaims, changed)]
     }
 
-    /// An external provisioner makes the volume when it sees the annotations.
+    /// Sets the annotations that ask an external provisioner to create the volume.
     private static func external(_ claim: JSON, _ provisioner: String) -> [Change] {
         var changes: [Change] = []
         if provisionerMarks.contains(where: { claim.annotations[$0] != provisioner }) {
@@ -54,7 +55,7 @@ enum ClaimProvision {
         return changes + [.event(claim, "ExternalProvisioning", text)]
     }
 
-    /// A directory on one node.
+    /// Creates a volume that is a directory on one node.
     private static func directory(_ world: ClaimWorld, _ storageClass: JSON) -> [Change] {
         let claim = world.claim
         if claim["spec", "volumeMode"] == "Block" {

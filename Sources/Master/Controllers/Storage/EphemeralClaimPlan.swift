@@ -4,7 +4,7 @@
 import API
 
 enum EphemeralClaimPlan {
-    /// `existing` by name.
+    /// `existing` holds the pod's ephemeral claims that already exist, by name.
     static func changes(_ pod: JSON, existing: [String: JSON]) -> [Change] {
         if pod.isBeingDeleted { return [] }
         return (pod["spec", "volumes"]?.elements ?? []).flatMap { volume -> [Change] in

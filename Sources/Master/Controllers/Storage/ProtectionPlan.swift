@@ -13,7 +13,8 @@ enum ProtectionPlan {
         return isUsed ? [] : release(claim, "kubernetes.io/pvc-protection", .persistentVolumeClaims)
     }
 
-    /// `node`: where the volume's directory is. The volume stays until the directory is gone.
+    /// Removes a volume's protection finalizer. `node` is the Node that has the volume's directory; a volume with the
+    /// reclaim policy Delete keeps the finalizer until that directory is removed.
     static func volume(_ volume: JSON, node: JSON?) -> [Change] {
         if volume["status", "phase"] == "Bound" { return [] }
         let isDirectory =
@@ -51,6 +52,6 @@ enum ProtectionPlan {
 }
 
 extension PodView {
-    /// Its containers have ended, and only finalizers keep its record.
+    /// Whether the pod has terminated and only its API object remains.
     var isShutDown: Bool { isBeingDeleted && deletionTime <= 0 || (isBeingDeleted && isFinished) }
 }

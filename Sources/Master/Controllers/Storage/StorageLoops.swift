@@ -2,7 +2,7 @@
 
 import API
 
-/// Binding, reclaiming, protection, and claims that live with pods.
+/// The loops for binding claims, reclaiming volumes, removing protection finalizers and creating ephemeral claims.
 struct StorageLoops: ControllerArea {
     private let caches: Caches
     private var shelves: StorageCaches { caches.storage }
@@ -49,7 +49,8 @@ struct StorageLoops: ControllerArea {
             defaultClass: shelves.defaultClass, node: chosen, nodes: open)
     }
 
-    /// A claim that the cache does not show may be new: only the API server knows that it is gone.
+    /// Returns the claim that the volume is bound to, or nil if there is none. A claim that is not in the cache is read
+    /// from the API server, because it may be new.
     private static func claim(
         of volume: JSON, _ caches: Caches, _ leader: ActingLeader
     ) async throws(StatusError) -> JSON? {
@@ -93,7 +94,7 @@ extension StorageLoops {
             guard let claim = shelves.claims.get(name), claim.isBeingDeleted,
                 ProtectionPlan.claim(claim, pods: caches.pods.values("claim:\(name)")) != []
             else { return Performed() }
-            // The cache may not show a new pod yet.
+            // List the pods from the API server before removing the finalizer, because the cache may lack a new pod.
             do throws(StatusError) {
                 let found = try await leader.client.list(.pods, namespace: claim.namespace, ListOptions())
                 return await leader.perform(ProtectionPlan.claim(claim, pods: found.items.map { PodView($0) }))

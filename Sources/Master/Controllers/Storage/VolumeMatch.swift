@@ -11,7 +11,7 @@ enum VolumeMatch {
 
     static func capacity(_ volume: JSON) -> Quantity { Quantity(volume["spec", "capacity", "storage"]) ?? .zero }
 
-    /// Whether a volume is reserved for a claim, by name or as its partner.
+    /// Whether the volume's `claimRef` refers to the claim. A reference without a UID matches by name alone.
     static func isReserved(_ volume: JSON, for claim: JSON) -> Bool {
         guard let reference = volume["spec", "claimRef"] else { return false }
         let uid = reference["uid"]?.string ?? ""
@@ -19,7 +19,7 @@ enum VolumeMatch {
             && (uid.isEmpty || uid == claim.uid)
     }
 
-    /// Why a volume can not serve a claim that names it; nil: it can.
+    /// Returns the reason why a volume does not satisfy a claim, or nil if it does.
     static func problem(_ volume: JSON, _ claim: JSON) -> String? {
         if capacity(volume) < asked(claim) { return "requested PV is too small" }
         if volume.storageClassName != claim.storageClassName { return "storageClassName does not match" }
@@ -36,13 +36,14 @@ enum VolumeMatch {
         object["spec", "volumeAttributesClassName"]?.string ?? ""
     }
 
-    /// Whether pods on a node reach a volume.
+    /// Whether the volume's node affinity matches a node.
     static func isReachable(_ volume: JSON, from node: String, labels: [String: String]) -> Bool {
         guard let terms = volume["spec", "nodeAffinity", "required", "nodeSelectorTerms"]?.array else { return true }
         return terms.contains { NodeTerm($0).matches(name: node, labels: labels) }
     }
 
-    /// The free volume that a claim gets; `node` is the one that its first pod goes to.
+    /// Returns the smallest free volume that satisfies the claim. If the scheduler has selected a `node`, the volume
+    /// must be accessible from it.
     static func best(for claim: JSON, _ volumes: [JSON], on node: NodeView?) -> JSON? {
         let selector = claim["spec", "selector"].map { MatchSelector($0) }
         let fitting = volumes.filter { volume in

@@ -3,7 +3,8 @@
 import API
 
 enum VolumePlan {
-    /// `claim`: the one that the volume names; nil when it does not exist. `node`: where the volume's directory is.
+    /// `claim` is the claim in the volume's `claimRef`, or nil if that claim does not exist. `node` is the Node that
+    /// has the volume's directory, if any.
     static func changes(_ volume: JSON, claim: JSON?, node: JSON?) -> [Change] {
         guard let reference = volume["spec", "claimRef"] else { return phase(volume, "Available") }
         let uid = reference["uid"]?.string ?? ""
@@ -11,7 +12,8 @@ enum VolumePlan {
         if let claim, claim.uid == uid {
             let name = claim["spec", "volumeName"]?.string ?? ""
             if name.isEmpty || name == volume.name { return name.isEmpty ? [] : phase(volume, "Bound") }
-            // The claim took another volume: this one is free again, or is deleted if it was made for the claim.
+            // The claim is bound to another volume. Unbind this volume, unless it was dynamically provisioned: then it
+            // is released and reclaimed below.
             if volume.annotations[ClaimProvision.provisionedBy] == nil { return unbind(volume) }
         }
         return phase(volume, "Released") + reclaim(volume, node)
@@ -19,7 +21,7 @@ enum VolumePlan {
 
     private static func phase(_ volume: JSON, _ phase: String) -> [Change] {
         let now = volume["status", "phase"]?.string
-        // A failed volume waits for its administrator.
+        // A Failed volume does not go back to Released; an administrator has to deal with it.
         if now == phase || (now == "Failed" && phase == "Released") { return [] }
         var changed = volume
         changed["status", "phase"] = .string(phase)

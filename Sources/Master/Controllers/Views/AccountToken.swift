@@ -9,11 +9,11 @@ struct AccountToken: Sendable, Hashable {
 
     var target: Target
     var account: String
-    /// "" until the Secret was filled.
+    /// The UID of the ServiceAccount, from the annotation; "" if that is not set yet.
     var accountUID: String
-    /// Base64 of the CA that it names; nil while something is missing.
+    /// The Secret's `ca.crt` in base64; nil while the Secret lacks its token or namespace.
     var authority: String?
-    /// The first part of its token, which names the key that signed it.
+    /// The JWT header of the token, which identifies the signing key.
     var header: String
 
     init(_ secret: JSON) {
@@ -34,7 +34,8 @@ struct AccountToken: Sendable, Hashable {
     var accountKey: String { Self.accountKey("\(target.namespace)/\(account)") }
     static func accountKey(_ key: String) -> String { "account:\(key)" }
 
-    /// `headers`: those of tokens that are accepted; empty: all.
+    /// Whether the Secret has all its data, with the wanted CA and a token of a trusted key. `headers` holds the JWT
+    /// headers of the trusted keys; if it is empty, any token is accepted.
     func isFilled(authority wanted: String, headers: Set<String> = []) -> Bool {
         authority != nil && (wanted.isEmpty || authority == Base64.encode(Array(wanted.utf8)))
             && (headers.isEmpty || headers.contains(header))

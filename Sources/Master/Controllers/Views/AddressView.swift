@@ -8,9 +8,9 @@ package struct AddressView: Sendable, Hashable {
     package var createdAt: Int64
     /// `namespace/name` of the Service that it refers to; nil when it refers to something else.
     package var service: String?
-    /// The API server's allocator made it.
+    /// Whether the API server's Service IP allocator manages this object.
     package var isAllocated: Bool
-    /// Its labels are those of an address of a Service.
+    /// Whether the object has both the allocator's `managed-by` label and the correct IP family label.
     package var hasLabels: Bool
 
     package init(_ object: JSON) {

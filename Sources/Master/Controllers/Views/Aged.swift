@@ -1,7 +1,7 @@
 // The controllers' cached view of an object that is deleted by age alone.
 import API
 
-/// An object of which only its age counts.
+/// An object's identity and creation time.
 struct Aged: Sendable {
     var target: Target
     var createdAt: Int64

@@ -4,7 +4,7 @@ import API
 /// A bootstrap token and its expiration.
 package struct BootstrapToken: Sendable, Hashable {
     package var target: Target
-    /// nil: it never ends.
+    /// The expiration time in milliseconds since 1970; nil if the token never expires.
     package var expiration: Int64?
 
     package init(_ secret: JSON) {

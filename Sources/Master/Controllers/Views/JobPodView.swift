@@ -4,7 +4,7 @@
 import API
 
 package final class JobPodView: Sendable {
-    /// A container that ended with another code than zero.
+    /// A container that terminated with a non-zero exit code.
     package struct Exit: Sendable, Hashable {
         package var container: String
         package var code: Int64
@@ -17,17 +17,17 @@ package final class JobPodView: Sendable {
     static let failuresName = "batch.kubernetes.io/job-index-failure-count"
     static let ignoredFailuresName = "batch.kubernetes.io/job-index-ignored-failure-count"
 
-    /// nil: none, or none that can be read.
+    /// The pod's completion index; nil if it is missing or invalid.
     package let index: Int64?
     /// Failures of the same index before this pod.
     package let failures: Int64
     let ignoredFailures: Int64
-    /// Containers first, then init containers.
+    /// The failed containers, with the regular containers before the init containers.
     package let exits: [Exit]
     package let conditions: [Condition]
-    /// Of all containers together.
+    /// The total restart count of all containers.
     package let restarts: Int64
-    /// When it ended; for a pod that runs, when it was made.
+    /// The time at which the pod finished, as estimated by `end`. For a running pod it is the creation time.
     package let finishedAt: Int64
 
     init(_ pod: JSON) {
@@ -51,7 +51,8 @@ package final class JobPodView: Sendable {
         finishedAt = Self.end(pod, containers, initial)
     }
 
-    /// The end of the last container (sidecars end last); else since when the pod is unready; else its deletion.
+    /// Estimates when a pod finished. It uses the first of these that is known: the end of its last container
+    /// (including sidecars), the time when it became unready, its deletion, its creation.
     private static func end(_ pod: JSON, _ containers: [JSON], _ initial: [JSON]) -> Int64 {
         let sidecars = Set(
             (pod["spec", "initContainers"]?.elements ?? []).filter { $0["restartPolicy"] == "Always" }

@@ -6,14 +6,14 @@ import API
 package struct NodeCondition: Sendable, Hashable {
     package var status: String
     package var reason: String
-    /// As written by the kubelet; it changes with each heartbeat.
+    /// The condition's `lastHeartbeatTime`.
     package var heartbeat: String
 }
 
 /// A taint and when it was set.
 package struct TimedTaint: Sendable, Hashable {
     package var taint: Taint
-    /// nil: not told.
+    /// The taint's `timeAdded` in milliseconds since 1970; nil if it has none.
     package var since: Int64?
 
     package init(_ taint: Taint, since: Int64? = nil) {
@@ -57,13 +57,13 @@ package final class NodeView: Sendable {
     package let taints: [TimedTaint]
     package let unschedulable: Bool
     package let podCIDRs: [String]
-    /// The machine's name at the cloud provider; "": there is none.
+    /// The machine's ID at the cloud provider; "" if it has none.
     package let providerID: String
     package let conditions: [String: NodeCondition]
     package let createdAt: Int64
-    /// As written by the kubelet or the cloud provider.
+    /// The node's `status.addresses`.
     package let reported: [NodeAddress]
-    /// Canonical texts of its IP addresses.
+    /// The node's IP addresses in canonical form.
     package let addresses: [String]
     package let kubeletVersion: String
 
@@ -94,10 +94,10 @@ package final class NodeView: Sendable {
 
     package var zone: String? { labels["topology.kubernetes.io/zone"] }
 
-    /// "" before the kubelet reported one.
+    /// The node's first InternalIP; "" until the kubelet has reported one.
     package var internalAddress: String { reported.first { $0.type == "InternalIP" }?.address ?? "" }
 
-    /// `True`, `False` or `Unknown`.
+    /// The status of the Ready condition: `True`, `False` or `Unknown`.
     package var ready: String { conditions["Ready"]?.status ?? "Unknown" }
 
     var target: Target { Target(namespace: "", name: name, uid: uid) }

@@ -5,10 +5,10 @@ import API
 package struct PodDeviceClaims: Sendable, Hashable {
     package struct Entry: Sendable, Hashable {
         package var name: String
-        /// The claim that the pod names, or the one that was made for it; nil: there is none.
+        /// The name of the claim, from the pod's spec or, for a generated claim, its status; nil if there is no claim.
         package var claim: String?
         package var template: String?
-        /// The pod's status says which claim was made, or that none is needed.
+        /// Whether the claim is known: the spec names it, or the status names it or says that none is needed.
         package var isSettled: Bool
     }
 
@@ -29,7 +29,7 @@ package struct PodDeviceClaims: Sendable, Hashable {
 
     package var isEmpty: Bool { entries.isEmpty }
 
-    /// For looking up pods by claim and by template.
+    /// The index entries for looking up the pod by claim and by template.
     var indexes: [(kind: String, name: String)] {
         var all: [(kind: String, name: String)] = []
         for entry in entries {

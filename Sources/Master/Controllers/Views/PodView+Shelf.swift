@@ -2,7 +2,7 @@
 import API
 
 extension Shelf where Value == PodView {
-    /// The pods of a namespace that a selector picks, ordered by key.
+    /// The pods of a namespace that match a selector, ordered by key.
     func picked(by selector: MatchSelector, in namespace: String) -> [PodView] {
         guard let requirements = selector.requirements else { return [] }
         let labels = requirements.filter { $0.operation == .in && $0.values.count == 1 }
@@ -11,7 +11,7 @@ extension Shelf where Value == PodView {
             .filter { selector.matches($0.labels) }
     }
 
-    /// The pods that a controller may own: those that it does, and those without a controller that its selector picks.
+    /// The pods that `owner` controls, and the orphans that match its selector.
     package func family(of owner: JSON, _ selector: MatchSelector) -> [PodView] {
         values("owner:\(owner.uid)") + picked(by: selector, in: owner.namespace).filter { $0.owner == nil }
     }

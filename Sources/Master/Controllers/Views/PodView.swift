@@ -44,38 +44,38 @@ package final class PodView: Sendable {
     package let phase: String
     package let reason: String
     package let isReady: Bool
-    /// Whether it has a condition Ready at all, of whatever status.
+    /// The status of the Ready condition; "" if the pod has no such condition.
     package let readyStatus: String
     let readySince: Int64
     package let nodeName: String
-    /// The node that a daemon pod's affinity names.
+    /// The node that the pod's node affinity selects by name, as for a DaemonSet's pod; "" if there is none.
     package let affinityNode: String
     package let isBeingDeleted: Bool
     let deletionTime: Int64
     package let finalizers: [String]
     package let createdAt: Int64
-    /// When a node was found for it.
+    /// The time at which the pod was scheduled, or its creation time if it has no PodScheduled condition.
     let placedAt: Int64
     package let restarts: Int64
     package let addresses: [String]
-    /// Its addresses are the node's.
+    /// The pod's `spec.hostNetwork`.
     let isOnHostNetwork: Bool
-    /// It shows a static pod of its node.
+    /// Whether this is the mirror pod of a static pod.
     package let isMirror: Bool
     package let hostname: String
     package let subdomain: String
     package let deletionCost: Int64
     package let ports: [ContainerPort]
-    /// Those that can match a NoExecute taint.
+    /// The tolerations that can match a NoExecute taint. `tolerationSeconds` has one entry for each.
     package let tolerations: [Toleration]
     package let tolerationSeconds: [Int64?]
-    /// Of a job's pod.
+    /// The fields that only the Job controller reads; nil unless a Job owns the pod.
     package let job: JobPodView?
     package let claims: PodClaims
     package let deviceClaims: PodDeviceClaims
     /// For a pod that represents a Tern component: when its process started. nil for ordinary pods.
     package let programStart: String?
-    /// Whether the container of that program is ready. The node controller changes only the condition Ready.
+    /// Whether that component's container is ready. Unlike `isReady`, this is not changed by the node controller.
     package let isProgramReady: Bool
 
     package init(_ tree: JSON) {

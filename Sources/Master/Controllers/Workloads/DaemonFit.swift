@@ -8,7 +8,7 @@ struct DaemonFit {
     private let terms: [NodeTerm]?
     private let tolerations: [Toleration]
 
-    /// `spec`: of the pod template.
+    /// `spec` is the pod template's spec.
     init(_ spec: JSON) {
         nodeName = spec["nodeName"]?.string ?? ""
         nodeSelector = spec["nodeSelector"]?.stringMap ?? [:]

@@ -18,14 +18,16 @@ struct DaemonHistory: Sendable {
         current = owned.last { ($0["data"] ?? .null).essential == wanted }
     }
 
-    /// The data of a revision: a patch that brings the template back, with sorted names. Clients compare the bytes.
+    /// Builds a revision's `data`: a patch that restores the pod template. Its keys are sorted, because clients compare
+    /// the bytes.
     static func data(_ set: JSON) -> JSON {
         var template = set["spec", "template"] ?? [:]
         template["$patch"] = "replace"
         return JSON.object(["spec": ["template": template]]).sorted
     }
 
-    /// Without a current revision pods cannot be labelled yet: the next round does it.
+    /// Whether the current revision exists and no revision is left to adopt. Until then, pods cannot get their revision
+    /// label and are not managed.
     var isSettled: Bool { current != nil && orphans.isEmpty }
 
     var currentHash: String { current?.labels[DaemonPlan.hashLabel] ?? "" }
@@ -64,14 +66,14 @@ struct DaemonHistory: Sendable {
         ]
     }
 
-    /// Old revisions that no pod has, beyond the limit.
+    /// Deletes the oldest revisions beyond `revisionHistoryLimit`, except those that a pod still uses.
     private func surplus(_ pods: [PodView]) -> [Change] {
         let live = Set(pods.compactMap { $0.labels[DaemonPlan.hashLabel] }).union([currentHash])
         let old = owned.filter { $0.name != current?.name }
         let idle = old.filter { !live.contains($0.labels[DaemonPlan.hashLabel] ?? "") }
         let limit = Int(clamping: max(0, set.number("spec", "revisionHistoryLimit", or: 10)))
         return idle.prefix(max(0, old.count - limit)).map {
-            // Deletes only the version that the cache shows: a rollback may be about to use the revision.
+            // Delete only the cached version, because a rollback may have updated the revision since.
             .delete(
                 .controllerRevisions, Target($0), DeleteOptions(uid: $0.uid, resourceVersion: $0.resourceVersion))
         }

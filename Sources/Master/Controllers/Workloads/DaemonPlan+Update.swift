@@ -5,7 +5,8 @@ import API
 extension DaemonPlan {
     private var isRolling: Bool { daemons["spec", "updateStrategy", "type"]?.string != "OnDelete" }
 
-    /// Nodes that may be without an available pod; never zero together with `surge`.
+    /// The resolved `maxUnavailable`: the number of nodes that may lack an available pod. It is raised to 1 if both it
+    /// and `surge` are 0.
     private var unavailableMax: Int64 {
         let value = daemons["spec", "updateStrategy", "rollingUpdate", "maxUnavailable"] ?? 1
         let resolved = Portion.resolve(value, of: desired, roundUp: true)
@@ -30,8 +31,8 @@ extension DaemonPlan {
         delete(broken + available.prefix(Int(clamping: max(0, unavailableMax - unavailable))))
     }
 
-    /// New pods come beside the old ones; `manage` takes the old ones away. An old pod that is not available gets its
-    /// successor at once.
+    /// Creates new pods next to the old ones, up to `maxSurge`; `manage` deletes the old pods later. An unavailable old
+    /// pod gets its replacement regardless of that limit.
     private mutating func updateBySurge() {
         var surging: Int64 = 0
         var urgent: [String] = []

@@ -7,9 +7,9 @@ import API
 /// A node and its pods, from the point of view of one DaemonSet.
 struct DaemonPlace {
     let node: NodeView
-    /// A pod should run here.
+    /// Whether the node should run a daemon pod.
     let runs: Bool
-    /// A pod that is here may stay.
+    /// Whether an existing daemon pod may keep running on the node.
     let stays: Bool
     /// The set's pods for this node; finished ones that are being deleted are left out.
     let pods: [PodView]
@@ -45,11 +45,11 @@ package struct DaemonPlan: Sendable {
     /// How many nodes should have a pod.
     let desired: Int64
     let minReadySeconds: Int64
-    /// Nodes that may have an old and a new pod at once.
+    /// The resolved `maxSurge`: the number of nodes that may run an old and a new pod at once.
     let surge: Int64
     var changes: [Change] = []
 
-    /// `pods`: its own and those without a controller; `revisions`: the ControllerRevisions of the namespace.
+    /// `pods` and `revisions` are the DaemonSet's own objects and the orphans that it might adopt.
     package static func changes(
         _ set: JSON, pods: [PodView], revisions: [JSON], nodes: [NodeView], now: Int64
     )
@@ -101,7 +101,7 @@ package struct DaemonPlan: Sendable {
         var surplus: [PodView] = []
         for place in places {
             if place.stays { surplus += ended(on: place) }
-            // With a surge the next pod does not wait for the end of the last one.
+            // With `maxSurge`, a new pod need not wait until the previous pod has terminated.
             let isFree = place.pods.allSatisfy { surge > 0 && $0.isBeingDeleted }
             if place.runs && isFree { missing.append(place.node.name) }
             surplus += place.stays ? doubles(place.alive) : place.pods.filter { !$0.isBeingDeleted }
@@ -130,7 +130,7 @@ package struct DaemonPlan: Sendable {
         return ended
     }
 
-    /// Pods for nodes that do not exist: the scheduler can never place them.
+    /// Deletes unscheduled pods whose target node does not exist, because the scheduler can never place them.
     private mutating func removeStrays(_ byNode: [String: [PodView]], _ nodes: [NodeView]) {
         let known = Set(nodes.map(\.name))
         let strays = byNode.filter { !known.contains($0.key) }.values.joined()

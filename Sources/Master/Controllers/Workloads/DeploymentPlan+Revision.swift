@@ -3,7 +3,7 @@
 import API
 
 extension DeploymentPlan {
-    /// Characters of an object's name.
+    /// The maximum length of an object's name.
     private static let nameMax = 253
 
     /// The event and the condition that report a refused ReplicaSet.
@@ -20,7 +20,8 @@ extension DeploymentPlan {
         return [event, .updateStatus(.deployments, object)]
     }
 
-    /// Gives the new set the next revision (when it is not the highest yet) and creates it where it is missing.
+    /// Gives the new ReplicaSet the highest revision number. With `mayCreate`, creates that ReplicaSet if it does not
+    /// exist.
     mutating func syncRevision(mayCreate: Bool) {
         let revision = (old.map(\.revision).max() ?? 0) + 1
         if var draft = new {
@@ -103,7 +104,7 @@ extension DeploymentPlan {
             let set = draft.object
             guard draft.actual == 0, draft.replicas == 0, set.number("status", "observedGeneration") >= set.generation
             else { continue }
-            // Deletes only the version that the cache shows: a user may have scaled the set up since.
+            // Delete only the cached version, because a user may have scaled the ReplicaSet up since.
             let options = DeleteOptions(uid: set.uid, resourceVersion: set.resourceVersion)
             changes.append(.delete(.replicaSets, Target(set), options))
             old.removeAll { $0.name == draft.name }

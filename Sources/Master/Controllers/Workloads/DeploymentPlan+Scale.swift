@@ -10,7 +10,8 @@ extension DeploymentPlan {
             .event(deployment, "ScalingReplicaSet", "Scaled \(way) replica set \(name) from \(before) to \(after)"))
     }
 
-    /// Sets a set's replicas and the counts it carries; true when something was to be changed.
+    /// Sets a ReplicaSet's replicas and its `desired-replicas` and `max-replicas` annotations. Returns whether the
+    /// replica count changed.
     @discardableResult
     private mutating func scale(_ draft: inout ReplicaSetDraft, to count: Int64) -> Bool {
         let before = draft.object
@@ -45,7 +46,7 @@ extension DeploymentPlan {
         return room <= 0 ? mine : mine + min(room, max(0, replicas - mine))
     }
 
-    // Rolling update.
+    // Takes one step of a rolling update: scales the new ReplicaSet up or, if that is not possible, the old ones down.
 
     mutating func roll() {
         syncRevision(mayCreate: true)
@@ -89,7 +90,8 @@ extension DeploymentPlan {
         return changed
     }
 
-    // Recreation.
+    // Takes one step of the Recreate strategy: scales the old ReplicaSets to zero, waits for their pods to end, and
+    // then scales the new ReplicaSet up.
 
     mutating func recreate() {
         syncRevision(mayCreate: false)
@@ -107,7 +109,8 @@ extension DeploymentPlan {
         }
     }
 
-    // Scaling outside of a rollout, or in the middle of one.
+    // Applies a change of `spec.replicas` without advancing a rollout. During a rolling update, the ReplicaSets are
+    // scaled proportionally.
 
     mutating func scaleAll() {
         if let name = activeOrLatest() {
@@ -122,7 +125,8 @@ extension DeploymentPlan {
         if isRolling { scaleInProportion() }
     }
 
-    /// The only set with replicas, or with none the newest; nil when several are active.
+    /// The name of the only ReplicaSet that has replicas, or of the newest if none has any. Nil if several have
+    /// replicas.
     private func activeOrLatest() -> String? {
         let active = all.filter { $0.replicas > 0 }
         if active.count == 1 { return active[0].name }

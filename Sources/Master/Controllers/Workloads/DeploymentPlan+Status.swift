@@ -3,7 +3,7 @@
 import API
 
 extension DeploymentPlan {
-    /// The counts as the sets' own statuses show them.
+    /// The Deployment's status counters, summed over its ReplicaSets.
     func statusCounts() -> JSON {
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
         let available = all.reduce(Int64(0)) { $0 + $1.available }
@@ -15,7 +15,7 @@ extension DeploymentPlan {
         ]
         var status: JSON = [:]
         for (key, count) in counts where count != 0 { status[key] = .int(count) }
-        // The sum is unknown while one set does not report its number.
+        // Report `terminatingReplicas` only if every ReplicaSet reports it.
         let ending = all.map { $0.object["status", "terminatingReplicas"]?.int }
         if !ending.contains(nil) { status["terminatingReplicas"] = .int(ending.reduce(0) { $0 + ($1 ?? 0) }) }
         status["collisionCount"] = original["status", "collisionCount"]

@@ -17,7 +17,7 @@ enum Revision {
     ]
 }
 
-/// A ReplicaSet under change.
+/// A working copy of a ReplicaSet. `original` is nil if the ReplicaSet has yet to be created.
 struct ReplicaSetDraft {
     let original: JSON?
     var object: JSON
@@ -38,7 +38,8 @@ struct ReplicaSetDraft {
     var available: Int64 { object.number("status", "availableReplicas") }
     var ready: Int64 { object.number("status", "readyReplicas") }
     var revision: Int64 { Int64(object.annotations[Revision.annotation] ?? "") ?? 0 }
-    /// Creation, then name; a set that is yet to be created is the youngest.
+    /// The key for sorting by age: the creation time, then the name. A ReplicaSet that has yet to be created is the
+    /// youngest.
     var age: (Int64, String) { (original == nil ? Int64.max : object.createdAt, name) }
 }
 
@@ -57,7 +58,8 @@ package struct DeploymentPlan: Sendable {
     var changes: [Change] = []
     var events: [Change] = []
 
-    /// `sets`: its own and those without a controller; `pods`: by the uid of the ReplicaSet that owns them.
+    /// `sets` are the Deployment's own ReplicaSets and the orphans that it might adopt. `pods` holds the pods by the
+    /// UID of their ReplicaSet.
     package static func changes(_ deployment: JSON, sets: [JSON], pods: [String: [PodView]], now: Int64) -> [Change] {
         var plan = DeploymentPlan(deployment, pods, now)
         plan.run(sets)
@@ -79,7 +81,7 @@ package struct DeploymentPlan: Sendable {
     var hasDeadline: Bool { deadlineSeconds != Self.noDeadline }
     var all: [ReplicaSetDraft] { old + (new.map { [$0] } ?? []) }
 
-    /// How many pods above and below `replicas` there may be while rolling; never both zero.
+    /// The resolved `maxSurge` and `maxUnavailable` of a rolling update. If both are 0, `maxUnavailable` counts as 1.
     var margins: (surge: Int64, unavailable: Int64) {
         guard isRolling else { return (0, 0) }
         let settings = deployment["spec", "strategy", "rollingUpdate"]
@@ -121,8 +123,9 @@ package struct DeploymentPlan: Sendable {
         changes.append(.updateStatus(.deployments, deployment))
     }
 
-    /// The deployment's sets; nil when it adopts some first: one of them may have its template, and a new set beside it
-    /// would replace pods that can stay. The adopted sets bring the next round.
+    /// Adopts and releases ReplicaSets, and returns those that the Deployment owns. Returns nil after planning an
+    /// adoption, which ends this round: an adopted ReplicaSet may have the current template, and creating another would
+    /// replace its pods needlessly. The adoption triggers the next round.
     private mutating func claim(_ sets: [JSON], _ selector: MatchSelector) -> [JSON]? {
         var owned: [JSON] = []
         var adoptions: [Change] = []
@@ -165,7 +168,7 @@ package struct DeploymentPlan: Sendable {
         return template.essential
     }
 
-    /// The deployment was scaled: a set still carries another number of desired replicas.
+    /// Whether `spec.replicas` has changed: an active ReplicaSet's `desired-replicas` annotation has a different value.
     private var isScaling: Bool {
         all.contains { draft in
             guard draft.replicas > 0, let desired = Int64(draft.object.annotations[Revision.desired] ?? "") else {

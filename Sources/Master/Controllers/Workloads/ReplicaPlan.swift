@@ -22,7 +22,7 @@ package struct ReplicaKind: Sendable, Hashable {
 
 /// The changes for one ReplicaSet or ReplicationController.
 package struct ReplicaPlan: Sendable {
-    /// Creations or deletions in one round.
+    /// The maximum number of pods to create or delete in one round.
     static let burstMax = 500
 
     let kind: ReplicaKind
@@ -35,8 +35,9 @@ package struct ReplicaPlan: Sendable {
         self.now = now
     }
 
-    /// `pods`: its own and those without a controller; `siblings`: pods of other sets with the same owner; `failure`:
-    /// the API server's message when the last creation failed.
+    /// `pods` are the object's own pods and the orphans that it might adopt. `siblings` are the pods of other
+    /// ReplicaSets with the same owner. `failure` is the API server's message if creating or deleting a pod has just
+    /// failed.
     package func changes(_ pods: [PodView], siblings: [PodView] = [], failure: String? = nil) -> [Change] {
         let claim = Claim(object, kind.resource, kind.kind, kind.selector(of: object))
         let alive = pods.filter { !$0.isFinished }
@@ -118,7 +119,7 @@ struct Claim {
         self.selector = selector
     }
 
-    /// Whether a pod counts, now or after adoption.
+    /// Whether the pod belongs to the controller, either already or once it is adopted.
     func keeps(_ pod: PodView) -> Bool {
         if let uid = pod.owner?.uid { return uid == owner.uid && selector.matches(pod.labels) }
         return adopts(pod)
@@ -166,7 +167,7 @@ enum PodTemplate {
     }
 }
 
-/// Which pods go first when there are too many.
+/// The order in which pods are deleted in a scale-down.
 enum DeletionOrder {
     /// Sorts pods for deletion. `related` are the pods of all sets with the same owner; a pod that shares its node with
     /// many of them is deleted earlier.
@@ -184,7 +185,7 @@ enum DeletionOrder {
             .sorted { $0.0 == $1.0 ? $0.1.uid < $1.1.uid : $0.0.lexicographicallyPrecedes($1.0) }.map(\.1)
     }
 
-    /// Ages are compared by the binary logarithm of their nanoseconds: of pods of similar age any may go.
+    /// Returns the binary logarithm of an age in nanoseconds, so that pods of similar age rank equally.
     private static func magnitude(_ milliseconds: Int64) -> Int64 {
         Int64(64 - (min(max(0, milliseconds), 1 << 43) &* 1_000_000).leadingZeroBitCount)
     }

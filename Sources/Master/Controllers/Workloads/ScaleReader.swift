@@ -3,16 +3,16 @@
 
 import API
 
-/// An object with a `scale` subresource, as that shows it.
+/// An object as its `scale` subresource describes it.
 package struct ScaleTarget: Sendable {
     package var resource: GroupVersionResource
     package var name: String
     package var uid: String
-    /// The number that is wanted.
+    /// The desired replicas (`spec.replicas`).
     package var replicas: Int64
-    /// The number that exists.
+    /// The existing replicas (`status.replicas`).
     package var running: Int64
-    /// Selects the pods, as text.
+    /// The pod selector in its string form.
     package var selector: String
 
     package init(
@@ -39,13 +39,14 @@ struct ScaleReader: Sendable {
     let client: any ObjectClient
     let served: ServedResources
 
-    /// The resources of a kind: the version that is named, then all others, since each of them shows the same objects.
+    /// Returns the resources that serve a kind, starting with the requested version. All versions contain the same
+    /// objects.
     func resources(of kind: GroupVersionKind) -> [GroupVersionResource] {
         let all = served.current().filter { $0.kind.group == kind.group && $0.kind.kind == kind.kind }
         return (all.filter { $0.kind == kind } + all.filter { $0.kind != kind }).map(\.resource)
     }
 
-    /// Throws the refusal of the first version when no version has a scale.
+    /// Reads an object's scale, trying each version of its kind. If all fail, throws the first version's error.
     func target(
         _ kind: GroupVersionKind, namespace: String, name: String
     ) async throws(StatusError) -> ScaleTarget {

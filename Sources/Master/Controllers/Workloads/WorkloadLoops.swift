@@ -41,8 +41,9 @@ struct WorkloadLoops: ControllerArea {
         }
     }
 
-    /// A ReplicaSet of the wanted name exists. If it is the deployment's own, the cache will show it soon; else a
-    /// raised `collisionCount` gives the next attempt another name.
+    /// Handles a creation that failed because a ReplicaSet of that name exists. If that ReplicaSet is the Deployment's
+    /// own and has the same template, the cache will show it soon. Otherwise `collisionCount` is increased, which gives
+    /// the next attempt another name.
     private static func resolveCollision(
         _ performed: Performed, _ wanted: JSON, _ deployment: JSON, _ leader: ActingLeader
     ) async
@@ -97,7 +98,7 @@ struct WorkloadLoops: ControllerArea {
             let performed = await leader.perform(changes)
             if let next = await RevisionClaim.resolveCollision(performed, of: set, .daemonSets, leader) { return next }
             recordPodEvents(performed, set, leader)
-            // The status counts existing pods, so that it is written even after a refused creation.
+            // Write the status even if creating or deleting a pod failed, because it counts only existing pods.
             guard performed.failures.contains(where: \.isAboutPods) else { return performed }
             return performed.merged(with: await leader.perform(changes.filter(\.isStatusUpdate)))
         }
@@ -125,7 +126,7 @@ struct WorkloadLoops: ControllerArea {
     }
 }
 
-// Changes that enqueue keys.
+// Handlers that enqueue keys when objects change.
 extension WorkloadLoops {
     func connect() {
         caches.deployments.onChange { [deployments] key, _, _ in deployments.enqueue(key) }
@@ -191,7 +192,7 @@ extension WorkloadLoops {
 }
 
 extension Performed {
-    /// Both together.
+    /// Returns this result combined with `other`.
     func merged(with other: Performed) -> Performed {
         var both = self
         both.merge(other)
@@ -200,7 +201,7 @@ extension Performed {
 }
 
 extension Performed.Failure {
-    /// A pod could not be created or deleted.
+    /// Whether the failed change was the creation or deletion of a pod.
     var isAboutPods: Bool {
         switch change {
         case .create(.pods, _), .delete(.pods, _, _): true

@@ -2,12 +2,13 @@
 
 import API
 
-/// The part of a pod that matters to NetworkPolicies. A pod with addresses of two families counts as two.
+/// The fields of a pod that matter to NetworkPolicies. A dual-stack pod is represented by two values, one per address.
+/// The cluster's DNS address is also represented as a pod.
 package struct PolicyPod: Sendable, Hashable {
-    /// `NetworkedPod.id`; empty for what is no pod.
+    /// The pod's `NetworkedPod.id`; empty for the entry that represents the cluster's DNS address.
     package var id: String
-    /// Empty until the node has assigned one. Until then the pod is not a peer in any rule, but its own rules already
-    /// exist.
+    /// The pod's IP address; empty until the node has assigned one. A pod without an address already gets its own
+    /// rules, but is not a peer in any rule.
     package var address: String
     package var node: String
     package var labels: [String: String]
@@ -23,7 +24,8 @@ package struct PolicyPod: Sendable, Hashable {
         self.ports = ports
     }
 
-    /// One for each address; none for finished pods, for pods that use the node's address, and before there is a node.
+    /// Returns one value for each of the pod's addresses. Returns none for a pod that is finished, unscheduled or on
+    /// the host network.
     package static func all(_ pod: PodView) -> [PolicyPod] {
         if pod.isOnHostNetwork || pod.isFinished || pod.nodeName.isEmpty { return [] }
         let id = NetworkedPod.id(uid: pod.uid, namespace: pod.namespace, name: pod.name, isStatic: pod.isMirror)
@@ -38,12 +40,14 @@ package struct PolicyPod: Sendable, Hashable {
     }
 }
 
-/// A Service that every node answers itself, without pods.
+/// A Service without pods, for which each node forwards the connections itself. It describes the `kubernetes` Service:
+/// `address` is its cluster IP, and `port` its port.
 package struct NodeService: Sendable, Hashable {
     package var address: String
-    /// The masters' addresses, which lead to the same server.
+    /// The addresses of the masters, which are the Service's endpoints.
     package var others: [String] = []
     package var port: Int64
+    /// The port of the API server on the masters.
     package var otherPort: Int64
 
     package init(address: String, others: [String] = [], port: Int64, otherPort: Int64) {
@@ -57,24 +61,26 @@ package struct PolicyPeers: Sendable {
     package var pods: [String: [PolicyPod]] = [:]
     /// The labels of each namespace.
     package var namespaces: [String: [String: String]] = [:]
-    /// The Service `kubernetes`. A pod that may reach a master may reach it too.
+    /// The `kubernetes` Service. A pod that may connect to the API server on a master may also connect to this Service.
     package var api: NodeService?
 
     package init() {}
 
-    /// The families of the pods' addresses. Rules about other addresses concern no pod.
+    /// The IP families in which at least one pod has an address. An `ipBlock` of any other family cannot affect a pod
+    /// and is ignored.
     var families: Set<IPFamily> {
         Set(
             IPFamily.allCases.filter { family in
                 pods.values.contains {
                     $0.contains {
+                        // Only an IPv6 address contains a colon.
                         !$0.address.isEmpty && $0.address.utf8.contains(UInt8(ascii: ":")) == (family == .v6)
                     }
                 }
             })
     }
 
-    /// The pods that match a peer in a rule. The policy is in `namespace`.
+    /// Returns the pods that match one `from` or `to` entry of a policy in `namespace`.
     func pods(of peer: JSON, in namespace: String) -> [PolicyPod] {
         let wanted = MatchSelector(peer["podSelector"] ?? [:])
         func matching(_ name: String) -> [PolicyPod] {
@@ -87,8 +93,10 @@ package struct PolicyPeers: Sendable {
 }
 
 extension PolicyPeers {
-    /// Reads the caches. Nodes answer DNS themselves. Its address counts as a pod with the labels that DNS pods have in
-    /// other clusters, so that common rules for DNS work.
+    /// Collects the pods, namespaces and Services from the controllers' caches.
+    ///
+    /// Tern has no DNS pods, because each node answers DNS queries itself. The address of the `kube-dns` Service is
+    /// therefore added as a pod with the label `k8s-app: kube-dns`, so that the usual policies for allowing DNS work.
     init(_ caches: Caches) {
         for pod in caches.pods.all {
             let seen = PolicyPod.all(pod)

@@ -8,7 +8,8 @@ package struct PolicyPlan {
     private let families: Set<IPFamily>
     private var rules: [PodFirewall.Rule] = []
     private var numbers: [PodFirewall.Rule: Int] = [:]
-    /// The rules of each pod by number, by the pod's node and each of its names.
+    /// The rules of each selected pod, as indexes into `rules`. The outer key is the pod's node, and the inner key is
+    /// the pod's address or ID.
     private var nodes: [String: [PodKey: PodFirewall.Pod]] = [:]
 
     /// The firewall of each node that has restricted pods.
@@ -34,7 +35,8 @@ package struct PolicyPlan {
     }
 
     private mutating func addIngress(_ given: [JSON], _ pods: [PolicyPod], _ namespace: String) {
-        // All pods of a policy have the same peers. The number of a named port can differ between them.
+        // Resolve the peers once, because they are the same for all selected pods. Resolve the ports for each pod,
+        // because a named port can have different numbers.
         let found = given.map { (ports: $0["ports"]?.elements ?? [], peers: sources($0["from"], namespace)) }
         for pod in pods {
             var allowed: [Int] = []
@@ -63,6 +65,7 @@ package struct PolicyPlan {
         }
     }
 
+    /// Returns the index of a rule in `rules`, adding the rule if it is new.
     private mutating func number(_ rule: PodFirewall.Rule) -> Int {
         if let known = numbers[rule] { return known }
         numbers[rule] = rules.count
@@ -90,7 +93,8 @@ package struct PolicyPlan {
     }
 }
 
-/// The identity of a pod: nodes of earlier releases go by its address.
+/// The key under which a node finds a pod's rules. Rules are listed under both the ID and the address, because workers
+/// of earlier releases look them up by address.
 private enum PodKey: Hashable {
     case address(String)
     case id(String)
@@ -104,7 +108,8 @@ private enum PodKey: Hashable {
 extension PolicyPlan {
     private typealias Ends = (peers: [String]?, except: [String])
 
-    /// One entry for all pods, and one for each range with exceptions. A rule without peers allows every address.
+    /// Resolves a `from` or `to` list to addresses. Each `ipBlock` with exceptions gets its own entry, and all other
+    /// peers share one entry. An empty list allows every address, which is represented by nil `peers`.
     private func sources(_ given: JSON?, _ namespace: String) -> [Ends] {
         let list = given?.elements ?? []
         if list.isEmpty { return [(nil, [])] }
@@ -123,7 +128,7 @@ extension PolicyPlan {
         return (addresses.isEmpty ? [] : [(addresses.sorted(), [])]) + others
     }
 
-    /// nil for a range of a family that no pod has.
+    /// Returns a peer's `ipBlock`. Returns nil if the peer has none, or if no pod has an address of the block's family.
     private func block(_ peer: JSON) -> (range: String, except: [String])? {
         guard let range = peer["ipBlock", "cidr"]?.string, families.contains(range.contains(":") ? .v6 : .v4) else {
             return nil
@@ -131,7 +136,7 @@ extension PolicyPlan {
         return (range, (peer["ipBlock", "except"]?.elements ?? []).compactMap(\.string))
     }
 
-    /// A port of a rule for one pod; nil: the pod has no port with that name.
+    /// Resolves a rule's port for one pod. Returns nil if the port is named and the pod has no port with that name.
     private static func ports(_ port: JSON, of pod: PolicyPod) -> PodFirewall.Ports? {
         guard let name = port["port"]?.string else { return numbered(port) }
         let transport = port["protocol"]?.string ?? "TCP"
@@ -171,7 +176,8 @@ extension PolicyPlan {
         (rule["to"]?.elements ?? []).filter { $0["ipBlock"] == nil }.flatMap { peers.pods(of: $0, in: namespace) }
     }
 
-    /// Pods that may reach the port of a master may also reach the Service `kubernetes`, which their own node answers.
+    /// Returns an extra rule that allows the `kubernetes` Service, if `rule` allows the API port of a master. The extra
+    /// rule is needed because pods reach that Service through a proxy on their own node.
     private func apiRule(_ rule: PodFirewall.Rule) -> PodFirewall.Rule? {
         guard let api = peers.api, let ranges = rule.peers?.compactMap({ CIDR($0) }) else { return nil }
         let excluded = rule.except.compactMap { CIDR($0) }

@@ -38,7 +38,7 @@ struct AutoscalerLoops: ControllerArea {
 /// The state that is kept between two reconciliations of an autoscaler.
 struct AutoscalerMemory: Sendable {
     var pace = ScalingPace()
-    /// Of the pods of its target, as seen last.
+    /// The pod selector of the autoscaler's target in the last reconciliation.
     var selector = LabelSelector.nothing
 }
 
@@ -111,7 +111,7 @@ private struct AutoscalerRound {
         return .success(outcomes)
     }
 
-    /// Of the other autoscalers of the namespace that still exist.
+    /// The pod selectors of the other autoscalers in the namespace, by key.
     private var otherSelectors: [String: LabelSelector] {
         let (own, prefix) = (autoscaler.key, autoscaler.namespace + "/")
         let known = memory.withLock { memory in

@@ -50,7 +50,7 @@ package struct AutoscalerPlan: Sendable {
         events.append(.event(autoscaler, warning: true, reason, message))
     }
 
-    /// The target cannot be found or read.
+    /// Returns the status and event that report that the target's scale cannot be read.
     mutating func withoutTarget(_ why: String) -> [Change] {
         let text = "the HPA controller was unable to get the target's current scale: \(why)"
         set("AbleToScale", false, "FailedGetScale", text)
@@ -58,7 +58,8 @@ package struct AutoscalerPlan: Sendable {
         return write(autoscaler["status"] ?? [:]) + events
     }
 
-    /// Whether the metrics decide: not when the target is switched off or outside the limits.
+    /// Whether the metrics must be read. They are not needed if the target has zero replicas or is outside the replica
+    /// limits.
     package func needsMetrics(_ target: ScaleTarget) -> Bool { range.contains(target.replicas) && target.replicas > 0 }
 
     /// The new replica count; nil leaves it unchanged. `metrics` has one entry per metric of the spec, or none if they
@@ -91,7 +92,8 @@ package struct AutoscalerPlan: Sendable {
         return replicas == size ? nil : Rescale(replicas: replicas, reason: reason)
     }
 
-    /// Within the pace and the limits that the spec sets.
+    /// Applies the stabilization windows, scaling policies and replica limits to `wanted`, and sets the conditions that
+    /// explain the result.
     private mutating func limited(_ wanted: Int64, _ size: Int64, _ pace: inout ScalingPace) -> Int64 {
         let behavior = autoscaler["spec", "behavior"].flatMap { $0.isNull ? JSON?.none : $0 }
         let stable = pace.stabilized(wanted, current: size, behavior: behavior, now: now)
@@ -124,7 +126,7 @@ package struct AutoscalerPlan: Sendable {
                 warn(metric.reason, failure.message)
             }
         }
-        // With a metric missing the target may grow, but it does not shrink.
+        // If a metric failed, the target may be scaled up but not down.
         if let first = failures.first, best.map({ $0.replicas < size }) ?? true {
             let text = "the HPA was unable to compute the replica count: \(first.message)"
             set("ScalingActive", false, first.metric.reason, text)
@@ -143,7 +145,7 @@ package struct AutoscalerPlan: Sendable {
 
 // Writes.
 extension AutoscalerPlan {
-    /// The write of a new size.
+    /// Returns the patch that sets the target's replica count.
     package func scale(_ rescale: Rescale) -> [Change] {
         guard let target else { return [] }
         let object = Target(namespace: autoscaler.namespace, name: target.name, uid: target.uid)
@@ -151,7 +153,7 @@ extension AutoscalerPlan {
         return [.patch(target.resource, object, subresource: "scale", .merge, patch)]
     }
 
-    /// Status and events, after the write of `rescale`; `refusal`: the API server refused it.
+    /// Returns the status update and the events. `refusal` is the error if the API server rejected the `rescale`.
     package mutating func finish(_ rescale: Rescale?, refusal: StatusError? = nil) -> [Change] {
         var status: JSON = [:]
         status["lastScaleTime"] = autoscaler["status", "lastScaleTime"]

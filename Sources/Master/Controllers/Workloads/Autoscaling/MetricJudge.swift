@@ -4,9 +4,9 @@ import API
 
 /// The measured values of a metric.
 package enum Measurement: Sendable {
-    /// By the names of pods.
+    /// One value for each pod, by pod name.
     case pods([String: PodUsage])
-    /// Of all pods together, in thousandths.
+    /// One value for all pods together, in thousandths.
     case total(Int64)
 }
 
@@ -15,11 +15,11 @@ package struct MetricOutcome: Sendable {
     package var proposal: Result<ReplicaProposal, ReplicaCalculator.Failure>
     /// The entry of `status.currentMetrics`.
     package var status: JSON
-    /// `cpu resource utilization (percentage of request)`
+    /// The metric's description in conditions and events, such as `cpu resource utilization (percentage of request)`.
     package var title: String
-    /// The reason of a failure: `FailedGetResourceMetric`.
+    /// The reason to report if the metric fails, such as `FailedGetResourceMetric`.
     package var reason: String
-    /// Stands before the message of a failure in the event that sums up all failures.
+    /// The prefix of this metric's error in the event that summarizes all failures.
     var summaryPrefix: String
 
     package init(
@@ -39,7 +39,7 @@ package struct MetricJudge: Sendable {
     let calculator: ReplicaCalculator
     let running: Int64
 
-    /// `pods`: those of the target; `behavior` may set tolerances.
+    /// `pods` are the target's pods. `behavior` is the autoscaler's `spec.behavior`, which may set the tolerances.
     package init(_ target: ScaleTarget, pods: [JSON], behavior: JSON?, now: Int64) {
         func tolerance(_ rules: String) -> Double { Quantity(behavior?[rules]?["tolerance"])?.double ?? 0.1 }
         calculator = ReplicaCalculator(

@@ -7,13 +7,13 @@ struct MetricReader: Sendable {
     typealias Failure = ReplicaCalculator.Failure
     private static let podUsage = GroupVersionResource("metrics.k8s.io", "v1beta1", "pods")
     private static let customGroup = "custom.metrics.k8s.io"
-    /// The newest first.
+    /// The supported versions of the custom metrics API, newest first.
     private static let customVersions = ["v1beta2", "v1beta1"]
 
     let scales: ScaleReader
     let namespace: String
     let target: ScaleTarget
-    /// The usage of the pods is read once for all metrics of an autoscaler.
+    /// The cached PodMetrics, which are read once for all resource metrics of an autoscaler.
     private var used: Result<[JSON], Failure>?
     private var customVersion: Result<String, Failure>?
 
@@ -98,7 +98,7 @@ extension MetricReader {
         do throws(Failure) {
             let items: [JSON]
             if kind == "Namespace" && !object.apiVersion.contains("/") {
-                // An autoscaler sees its own namespace only, whatever name it gives.
+                // Ignore the given name, because an autoscaler may read only the metrics of its own namespace.
                 items = try await custom("metrics", source.name, source, [:], isNamespace: true)
             } else {
                 let wanted = GroupVersionKind(apiVersion: object.apiVersion, kind: kind)
@@ -121,7 +121,7 @@ extension MetricReader {
         }
     }
 
-    /// The sum of all series that the metric's selector picks.
+    /// Returns the sum of all series that match the metric's selector.
     private func externalFigure(_ source: MetricSource) async throws(Failure) -> Int64 {
         do throws(Failure) {
             let resource = GroupVersionResource("external.metrics.k8s.io", "v1beta1", source.name)

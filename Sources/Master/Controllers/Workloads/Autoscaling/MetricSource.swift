@@ -13,19 +13,19 @@ package struct MetricSource: Sendable {
     }
 
     package enum Target: Sendable, Hashable {
-        /// In percent of the pods' requests.
+        /// The average usage, in percent of the pods' requests.
         case utilization(Int64)
-        /// Thousandths for each pod.
+        /// The average value per pod, in thousandths.
         case average(Int64)
-        /// Thousandths for all pods together.
+        /// The total value, in thousandths.
         case value(Int64)
     }
 
     package let kind: Kind
-    /// The member of the entry that its type names.
+    /// The entry's field for its type, such as `resource` or `pods`.
     let source: JSON
 
-    /// nil: the type is unknown.
+    /// Returns nil if the entry's type is unknown.
     package init?(_ entry: JSON) {
         guard let kind = Kind(rawValue: entry["type"]?.string ?? "") else { return nil }
         self.kind = kind
@@ -39,12 +39,12 @@ package struct MetricSource: Sendable {
     /// Whether this is a resource metric (CPU or memory) of the pods.
     var isResource: Bool { kind == .resource || kind == .containerResource }
 
-    /// Of the resource or the metric.
+    /// The name of the resource or metric.
     var name: String { (isResource ? source["name"] : source["metric", "name"])?.string ?? "" }
-    /// "" means whole pods.
+    /// The container of a ContainerResource metric; "" for other types.
     var container: String { source["container"]?.string ?? "" }
 
-    /// nil: the entry has none that belongs to its type.
+    /// The metric's target; nil if the entry has no target that is valid for its type.
     package var target: Target? {
         func amount(_ member: String) -> Int64? { Quantity(source["target", member]).map { max(1, $0.milliValue) } }
         let average = amount("averageValue").map(Target.average)
@@ -62,9 +62,9 @@ package struct MetricSource: Sendable {
     var failureReason: String { "FailedGet\(kind.rawValue)Metric" }
 }
 
-// Texts.
+// Message texts.
 extension MetricSource {
-    /// As conditions and events name the metric when it decides.
+    /// The metric's description in conditions and events.
     var title: String {
         switch kind {
         case .resource, .containerResource:
@@ -79,14 +79,14 @@ extension MetricSource {
         }
     }
 
-    /// Stands before the reason of a failure in the condition.
+    /// The prefix of an error message in the condition.
     var failurePrefix: String {
         guard isResource else { return "" }
         if case .average = target { return "failed to get \(name) usage: " }
         return target == nil ? "" : "failed to get \(name) utilization: "
     }
 
-    /// Stands before that text in the event that sums up all failures.
+    /// The additional prefix of an error message in the event that summarizes all failures.
     var summaryPrefix: String {
         let isAverage = if case .average = target { true } else { false }
         switch kind {

@@ -3,13 +3,13 @@
 
 import API
 
-/// Why the pods of a target cannot be told.
+/// The reason why the target's pods cannot be determined.
 package struct SelectionFault: Error, Sendable, Hashable {
-    /// The reasons of the event and of the condition.
+    /// The reason for the event. `condition` is the reason for the `ScalingActive` condition.
     package var event: String
     package var condition: String
     package var message: String
-    /// In the condition, when it differs.
+    /// The message for the condition, which can differ from the event's `message`.
     var conditionMessage: String
 
     static let missing = SelectionFault(
@@ -36,7 +36,8 @@ package enum PodSelection {
         do throws(StatusError) { return try LabelSelector(target.selector) } catch { throw .invalid(error.message) }
     }
 
-    /// `others`: the selectors of the other autoscalers of the namespace, by `namespace/name`.
+    /// Throws if another autoscaler selects any of the pods. `others` holds the selectors of the namespace's other
+    /// autoscalers, by `namespace/name`.
     package static func check(
         _ pods: [JSON], of key: String, _ target: ScaleTarget, others: [String: LabelSelector]
     ) throws(SelectionFault) {

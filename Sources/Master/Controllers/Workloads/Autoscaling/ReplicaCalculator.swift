@@ -23,7 +23,7 @@ package struct ReplicaProposal: Sendable, Hashable {
     package var replicas: Int64
     /// The usage in percent of the pods' requests; nil when the target is an amount.
     package var percent: Int64?
-    /// The usage of a pod, or of all together when that is what the target limits.
+    /// The average usage per pod, or the total if the target is a total value.
     package var amount: Int64
 
     package init(replicas: Int64, percent: Int64? = nil, amount: Int64) {
@@ -44,7 +44,7 @@ package struct ReplicaCalculator: Sendable {
     let pods: [JSON]
     let current: Int64
     let now: Int64
-    /// Smaller deviations downwards and upwards change nothing.
+    /// The relative deviations below and above the target within which the replica count stays unchanged.
     let tolerance: (down: Double, up: Double)
 
     package init(pods: [JSON], current: Int64, now: Int64, tolerance: (down: Double, up: Double) = (0.1, 0.1)) {
@@ -61,7 +61,7 @@ package struct ReplicaCalculator: Sendable {
         var measured: [String: Int64] = [:]
     }
 
-    /// For a target in percent of what the pods ask for. `container` "" means whole pods.
+    /// Proposes replicas for a target in percent of the pods' requests. If `container` is "", all containers count.
     package func utilization(
         _ usage: [String: PodUsage], _ resource: String, container: String, target: Int64
     ) throws(Failure) -> ReplicaProposal {
@@ -86,7 +86,7 @@ package struct ReplicaCalculator: Sendable {
         return ReplicaProposal(replicas: replicas, percent: first.percent, amount: first.average)
     }
 
-    /// For a target that is an amount for each pod.
+    /// Proposes replicas for a per-pod metric with an average value as its target.
     package func average(
         _ usage: [String: PodUsage], _ resource: String, target: Int64
     ) throws(Failure) -> ReplicaProposal {
@@ -101,7 +101,8 @@ package struct ReplicaCalculator: Sendable {
         return ReplicaProposal(replicas: replicas, amount: first)
     }
 
-    /// For a metric of all pods together with a total target. The ready pods share the value.
+    /// Proposes replicas for a single metric with a total value as its target. The usage ratio is multiplied by the
+    /// number of ready pods.
     package func total(_ usage: Int64, target: Int64) throws(Failure) -> ReplicaProposal {
         let ratio = Double(usage) / Double(target)
         if isWithin(ratio) { return ReplicaProposal(replicas: current, amount: usage) }
@@ -113,7 +114,8 @@ package struct ReplicaCalculator: Sendable {
         return ReplicaProposal(replicas: replicas(ratio, ready), amount: usage)
     }
 
-    /// For a metric of all pods together with a per-pod target. `running` is the number of existing pods.
+    /// Proposes replicas for a single metric with a per-pod average as its target. `running` is the number of existing
+    /// pods.
     package func share(of usage: Int64, running: Int64, target: Int64) -> ReplicaProposal {
         guard running > 0 else {
             return ReplicaProposal(replicas: replicas(Double(usage) / Double(target), 1), amount: usage)
@@ -136,7 +138,9 @@ package struct ReplicaCalculator: Sendable {
         return wanted > 0 ? Int64(min(wanted, Double(Int32.max))) : 0
     }
 
-    /// `missing` gives the usage that is assumed for a pod without a measurement when there would be fewer replicas.
+    /// Turns the usage ratio of the measured pods into a replica count. If some pods are unready or unmeasured, `again`
+    /// recomputes the ratio with conservative values for them: 0 for a scale-up, and the result of `missing` for an
+    /// unmeasured pod in a scale-down. If that reverses the direction, the count stays unchanged.
     private func settle(
         _ groups: Groups, _ ratio: Double, missing: (String) -> Int64, again: ([String: Int64]) -> Double
     ) -> Int64 {
@@ -179,7 +183,8 @@ package struct ReplicaCalculator: Sendable {
         return groups
     }
 
-    /// A pod that starts uses more CPU than later.
+    /// Whether the pod's CPU sample must be ignored because the pod was still starting, when it uses more CPU than
+    /// later.
     private func isStarting(_ pod: JSON, _ usage: PodUsage) -> Bool {
         guard let ready = pod.condition("Ready"),
             let start = Timestamp.milliseconds(pod["status", "startTime"]?.string ?? "")

@@ -8,7 +8,7 @@ package struct ScalingPace: Sendable {
         var time: Int64
         var amount: Int64
     }
-    /// A size, and why it differs from what was asked for.
+    /// A replica count, with the reason and message that say whether it was limited.
     struct Limited: Sendable, Hashable {
         var replicas: Int64
         var reason: String
@@ -17,7 +17,8 @@ package struct ScalingPace: Sendable {
     static let downWindowSeconds: Int64 = 300
     /// The longest window and period that an autoscaler may have.
     private static let memoryMilliseconds: Int64 = 3_600_000
-    /// One a second for the longest window; beyond it the oldest is forgotten.
+    /// The maximum number of stored recommendations, enough for one per second in the longest window. Beyond that, the
+    /// oldest is dropped.
     private static let recommendationsMax = 3600
 
     private var recommendations: [Moment] = []
@@ -44,7 +45,8 @@ package struct ScalingPace: Sendable {
         removed.removeAll(where: isOld)
     }
 
-    /// Between the lowest and the highest recommendation of the two windows.
+    /// Applies the stabilization windows. It scales up only to the lowest recommendation in the scale-up window, and
+    /// down only to the highest recommendation in the scale-down window.
     mutating func stabilized(_ wanted: Int64, current: Int64, behavior: JSON?, now: Int64) -> Limited {
         forget(now)
         let upWindow = behavior?["scaleUp"]?["stabilizationWindowSeconds"]?.int ?? 0
@@ -65,7 +67,7 @@ package struct ScalingPace: Sendable {
         return Limited(replicas: stable, reason: isUp ? "ScaleUpStabilized" : "ScaleDownStabilized", message: text)
     }
 
-    /// Within `minReplicas`, `maxReplicas` and the policies.
+    /// Limits `wanted` to `minReplicas`, `maxReplicas` and the scaling policies.
     func limited(_ wanted: Int64, current: Int64, range: ClosedRange<Int64>, behavior: JSON?, now: Int64) -> Limited {
         var (least, most) = (range.lowerBound, range.upperBound)
         var reasons = ("TooFewReplicas", "TooManyReplicas")

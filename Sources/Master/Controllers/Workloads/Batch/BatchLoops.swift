@@ -72,7 +72,7 @@ struct BatchLoops: ControllerArea {
         }
     }
 
-    /// The job's pods as the API server has them now; nil when it does not answer.
+    /// Lists the Job's pods from the API server. Returns nil if that fails.
     private static func freshPods(of job: JSON, _ leader: ActingLeader) async -> [PodView]? {
         do throws(StatusError) {
             let selector = try LabelSelector(object: job["spec", "selector"]).text
@@ -117,7 +117,7 @@ struct BatchLoops: ControllerArea {
         return Loop("job-pod-controller", setup, seed: seed) { key, leader in
             guard let pod = caches.pods.get(key), mayBeStray(pod, caches) else { return Performed() }
             if let owner = pod.owner {
-                // The cache may not know the job yet.
+                // Ask the API server, because the Job may be too new for the cache.
                 do throws(StatusError) {
                     let job = try await leader.client.get(.jobs, namespace: pod.namespace, name: owner.name)
                     guard job.uid != owner.uid || (job.isFinishedJob && !job.isManagedElsewhere) else {
@@ -166,7 +166,7 @@ package enum FinishedJobPlan {
         else { return [] }
         let left = finished &+ seconds &* 1000 &- now
         if left > 0 { return [.again(milliseconds: left)] }
-        // Deletes only the version that the cache shows: the user may have given the job more time.
+        // Delete only the cached version, because the user may have extended the TTL since.
         let options = DeleteOptions(
             propagationPolicy: "Foreground", uid: job.uid, resourceVersion: job.resourceVersion)
         return [.delete(.jobs, Target(job), options), .measure(.jobDeletionSeconds, [], Double(-left) / 1000)]

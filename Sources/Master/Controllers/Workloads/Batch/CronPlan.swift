@@ -9,7 +9,7 @@ package struct CronPlan: Sendable {
     static let scheduledName = "batch.kubernetes.io/cronjob-scheduled-timestamp"
     /// Above this number of missed times an event warns the user.
     private static let missedMax: Int64 = 100
-    /// The delay of a job after its scheduled time, since clocks differ a little.
+    /// The delay after the scheduled time before the CronJob is reconciled, to allow for small clock differences.
     private static let delayMilliseconds: Int64 = 100
 
     let cron: JSON
@@ -21,7 +21,7 @@ package struct CronPlan: Sendable {
     var changes: [Change] = []
     var events: [Change] = []
 
-    /// `jobs`: those that the cron job controls.
+    /// `jobs` are the Jobs that the CronJob controls.
     package static func changes(
         _ cron: JSON, jobs: [JSON], now: Int64, zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) -> [Change] {
@@ -56,7 +56,7 @@ package struct CronPlan: Sendable {
         events.append(.event(cron, warning: true, reason, message))
     }
 
-    /// Brings the list of active jobs in line with the jobs there are.
+    /// Updates `status.active` and the last success time from the existing Jobs.
     private mutating func observe() {
         let known = Set(active.compactMap { $0["uid"]?.string })
         for job in jobs {
@@ -199,7 +199,7 @@ extension CronPlan {
 }
 
 extension Timestamp {
-    /// RFC 3339 with the offset of a place: `2026-01-01T09:00:00+09:00`.
+    /// Formats a time as RFC 3339 with the time zone's offset, such as `2026-01-01T09:00:00+09:00`.
     static func text(_ seconds: Int64, in zone: ZoneRules) -> String {
         let offset = zone.offset(at: seconds)
         guard offset != 0 else { return text(Double(seconds)) }

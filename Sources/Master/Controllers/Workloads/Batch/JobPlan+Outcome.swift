@@ -5,13 +5,14 @@ import API
 
 /// The indexes of an indexed job.
 struct JobIndexes: Sendable {
-    /// As the status names them.
+    /// The indexes in the Job's `status.completedIndexes`. `succeeded` also has those that the status does not list
+    /// yet.
     var counted = IndexIntervals()
     var succeeded = IndexIntervals()
-    /// nil: the job has no limit for each index.
+    /// The failed indexes; nil if the Job has no `backoffLimitPerIndex`.
     var failed: IndexIntervals?
-    /// The last failed pod of an index that is tried again. It keeps its finalizer until the next pod carries its count
-    /// of failures.
+    /// The last failed pod of each index that will be retried. The pod keeps its finalizer until a replacement pod has
+    /// taken over its failure count.
     var retried: [Int64: PodView] = [:]
 }
 
@@ -59,7 +60,7 @@ extension JobPlan {
         waits.append(.again(milliseconds: left))
     }
 
-    /// Containers that restart in place count as failures too.
+    /// Whether container restarts have reached the `backoffLimit`. They count only with `restartPolicy: OnFailure`.
     private var restartsTooOften: Bool {
         guard job["spec", "template", "spec", "restartPolicy"] == "OnFailure" else { return false }
         let limit = job.number("spec", "backoffLimit", or: 6)

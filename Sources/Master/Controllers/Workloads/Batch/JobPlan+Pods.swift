@@ -5,7 +5,7 @@ import API
 extension JobPlan {
     static let backoffMillisecondsMin: Int64 = 10_000
     static let backoffMillisecondsMax: Int64 = 600_000
-    /// Characters of a generated name before its random end.
+    /// The maximum length of a `generateName` prefix.
     private static let generatedNameMax = 58
 
     mutating func managePods() {
@@ -19,7 +19,7 @@ extension JobPlan {
         if missing > 0 && mayCreate { create(min(missing, Int64(Self.podsMax))) }
     }
 
-    /// Surplus pods are no failures: they lose their finalizers without being counted.
+    /// Deletes surplus pods. Their finalizers are removed first, so that they are not counted as failures.
     private mutating func remove(_ surplus: [PodView]) {
         guard !surplus.isEmpty else { return }
         let tracked = surplus.filter(\.isTracked)
@@ -30,7 +30,7 @@ extension JobPlan {
         status.ready -= Int64(surplus.count(where: \.isReady))
     }
 
-    /// Takes the finalizer away.
+    /// Returns the patch that removes the Job's tracking finalizer from a pod.
     static func releasing(_ pod: PodView) -> Change {
         let patch: JSON = [
             "metadata": ["$deleteFromPrimitiveList/finalizers": [.string(finalizer)], "uid": .string(pod.uid)]
@@ -38,7 +38,8 @@ extension JobPlan {
         return .patch(.pods, Target(pod), .strategic, patch)
     }
 
-    /// The pods to delete: `count` of them, and of an indexed job at least all that have no valid index or share one.
+    /// Chooses `count` pods to delete. For an indexed Job, all pods with an invalid or duplicate index are chosen, even
+    /// if they are more than `count`.
     private func surplus(atLeast count: Int) -> [PodView] {
         let sorted = DeletionOrder.sorted(active, related: [], now: now)
         guard isIndexed else { return Array(sorted.prefix(count)) }
@@ -86,7 +87,8 @@ extension JobPlan {
         return (Int64(times.count), times.max() ?? 0)
     }
 
-    /// Milliseconds until the next attempt: the pause doubles with each failure.
+    /// Returns the remaining back-off in milliseconds. The back-off starts at the time `last` and doubles with each
+    /// failure.
     private func rest(after failures: Int64, _ last: Int64) -> Int64 {
         guard failures > 0 else { return 0 }
         let pause = Self.backoffMillisecondsMin << min(failures - 1, 10)

@@ -5,8 +5,8 @@ import API
 
 extension JobPlan {
     struct Tracking {
-        /// Check on the API server that the pods are as the cache shows them. They run first, so that a stale cache
-        /// changes nothing.
+        /// Checks against the API server that the newly listed pods still have their finalizers. These checks run
+        /// before any write, so that a stale cache changes nothing.
         var confirmations: [Change] = []
         var changes: [Change] = []
     }
@@ -44,13 +44,14 @@ extension JobPlan {
     private struct Ended {
         /// Pods that lose their finalizers.
         var released: [PodView] = []
-        /// Those that the status names for the first time.
+        /// The pods that this round adds to `uncountedTerminatedPods`.
         var named: [PodView] = []
         var indexes: [Int64] = []
-        /// More pods have finished than the status may list at once.
+        /// Whether more pods have finished than the status may list at once.
         var isCut = false
     }
 
+    /// Adds the finished pods to `uncountedTerminatedPods`, and collects the pods whose finalizers can be removed.
     private mutating func nameEnded() -> Ended {
         var ended = Ended()
         var known = (Set(status.uncountedSucceeded), Set(status.uncountedFailed))
@@ -105,7 +106,7 @@ extension JobPlan {
         if !status.isTrue(type) { setCondition(type, "True", outcome.reason, outcome.message) }
     }
 
-    /// Complete or Failed, once every pod is counted and none is still ending.
+    /// Sets the Complete or Failed condition, once every pod is counted and none is still terminating.
     private mutating func finish() {
         guard let outcome, status.uncounted == 0, status.terminating == 0 else { return }
         setCondition(outcome.isSuccess ? "Complete" : "Failed", "True", outcome.reason, outcome.message)

@@ -17,9 +17,9 @@ package struct JobPlan: Sendable {
     package static let kind = GroupVersionKind("batch", "v1", "Job")
     package static let finalizer = "batch.kubernetes.io/job-tracking"
     static let controllerName = "kubernetes.io/job-controller"
-    /// Pods created or deleted in one round.
+    /// The maximum number of pods to create or delete in one round.
     package static let podsMax = 500
-    /// Pods that the status names at once.
+    /// The maximum number of pods in `uncountedTerminatedPods`.
     static let uncountedMax = 500
 
     let job: JSON
@@ -32,27 +32,27 @@ package struct JobPlan: Sendable {
     var status: JobStatus
     var outcome: JobOutcome?
     var indexes = JobIndexes()
-    /// All that ended, also pods that the status does not count yet.
+    /// The number of succeeded pods, including those that the status does not count yet. The same holds for `failed`.
     var succeeded: Int64 = 0
     var failed: Int64 = 0
     var podChanges: [Change] = []
     var waits: [Change] = []
     var events: [Change] = []
 
-    /// `pods`: its own and those without a controller.
+    /// `pods` are the Job's own pods and the orphans that it might adopt.
     package static func changes(_ job: JSON, pods: [PodView], now: Int64, mayCreate: Bool = true) -> [Change] {
         guard !job.isFinishedJob, !job.isManagedElsewhere else { return [] }
         let claim = JobClaim(job)
         let claims = claim.changes(pods)
-        // The next round sees them with their finalizers.
+        // Adopt and release pods first. The next round then sees the adopted pods with their finalizers.
         guard claims.isEmpty else { return claims }
         var plan = JobPlan(job, pods.filter(claim.keeps), now, mayCreate)
         return plan.run()
     }
 
-    /// Whether the status names uncounted pods that have no finalizer in the cache. Only a master that died between two
-    /// writes leaves such a status; the pods are then read from the API server, since the cache may be behind the
-    /// status.
+    /// Whether the pods must be read from the API server because the cache may be behind the Job's status. This is the
+    /// case if `uncountedTerminatedPods` lists a pod that has no finalizer in the cache, which happens when a leader
+    /// dies between two writes.
     package static func needsConfirmation(_ job: JSON, pods: [PodView]) -> Bool {
         let status = JobStatus(job)
         guard status.uncounted > 0, !job.isFinishedJob else { return false }
@@ -75,7 +75,7 @@ package struct JobPlan: Sendable {
     var isIndexed: Bool { job["spec", "completionMode"] == "Indexed" }
     var isSuspended: Bool { job["spec", "suspend"]?.bool ?? false }
     var limitPerIndex: Int64? { job["spec", "backoffLimitPerIndex"]?.int }
-    /// A pod that is ending is no failure yet, and is replaced only when it has ended.
+    /// Whether a terminating pod is counted as failed and replaced only after it has reached the phase Failed.
     var replacesOnlyFailed: Bool {
         job["spec", "podReplacementPolicy"] == "Failed" || job["spec", "podFailurePolicy"]?.object != nil
     }
@@ -84,6 +84,7 @@ package struct JobPlan: Sendable {
         pod.phase == "Failed" || (!replacesOnlyFailed && pod.isBeingDeleted && pod.phase != "Succeeded")
     }
 
+    /// Whether the pod has a valid completion index. Always true if the Job is not indexed.
     func hasPlace(_ pod: PodView) -> Bool {
         !isIndexed || (pod.job?.index.map { $0 < completions ?? 0 } ?? false)
     }
@@ -111,7 +112,8 @@ package struct JobPlan: Sendable {
         failed = status.failed + Int64(newFailed + uncounted.1.count)
     }
 
-    /// The job is over: its running pods are deleted. The pods keep their finalizers until they are counted.
+    /// Deletes the active pods of a Job that has succeeded or failed. The pods keep their finalizers until they are
+    /// counted.
     private mutating func end() {
         podChanges.append(.many(active.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
         if active.isEmpty { podChanges = [] }
@@ -131,7 +133,8 @@ package struct JobPlan: Sendable {
         }
     }
 
-    /// A job that is resumed begins again: the time that it was suspended does not count.
+    /// Updates the Suspended condition. Resuming resets `startTime`, so that the time in suspension does not count
+    /// towards the deadline.
     private mutating func updateSuspension() {
         let isNoted = status.isTrue("Suspended")
         guard isSuspended != isNoted else { return }
@@ -151,7 +154,7 @@ package struct JobPlan: Sendable {
 }
 
 extension PodView {
-    /// A job's pod that its status may not have counted yet.
+    /// Whether the pod has the Job's tracking finalizer, so that the Job's status may not have counted it yet.
     var isTracked: Bool { finalizers.contains(JobPlan.finalizer) }
 }
 

@@ -15,7 +15,7 @@ struct JobStatus: Sendable {
     var terminating: Int64
     var completedIndexes: String
     var failedIndexes: String?
-    /// Pods that ended and whose finalizer may still be there, by uid.
+    /// The UIDs in `uncountedTerminatedPods.succeeded`: finished pods that may still have their finalizer.
     var uncountedSucceeded: [String]
     var uncountedFailed: [String]
 
@@ -46,7 +46,8 @@ struct JobStatus: Sendable {
 
     func condition(_ type: String) -> JSON? { conditions.first { $0["type"]?.string == type } }
 
-    /// Counts the pods of the lists whose finalizer is gone. Successes of an indexed job are counted by index.
+    /// Moves pods from the uncounted lists to the counters, except those in `tracked`, which still have their
+    /// finalizer. The successes of an indexed Job are counted by index instead.
     mutating func count(unless tracked: Set<String>, isIndexed: Bool) {
         let stillSucceeded = uncountedSucceeded.filter(tracked.contains)
         let stillFailed = uncountedFailed.filter(tracked.contains)
@@ -56,7 +57,7 @@ struct JobStatus: Sendable {
         uncountedFailed = stillFailed
     }
 
-    /// As upstream's controller writes it.
+    /// The status as JSON, with the same fields omitted as by Kubernetes' controller.
     var tree: JSON {
         var tree: JSON = [:]
         if !conditions.isEmpty { tree["conditions"] = .array(conditions) }
@@ -76,7 +77,7 @@ struct JobStatus: Sendable {
         return tree
     }
 
-    /// Whether the API server shows something else.
+    /// Whether this status differs from the stored one.
     var isChanged: Bool { tree.essential != original.essential }
 }
 
@@ -90,7 +91,7 @@ extension JSON {
         }
     }
 
-    /// Another controller has taken the job (`spec.managedBy`).
+    /// Whether `spec.managedBy` assigns the Job to another controller.
     var isManagedElsewhere: Bool {
         self["spec", "managedBy"]?.string.map { $0 != JobPlan.controllerName } ?? false
     }

@@ -6,7 +6,7 @@ struct PodFailureRules: Sendable {
     struct Verdict: Sendable, Hashable {
         /// The rule's action; nil: no rule matched.
         var action: String?
-        /// Why the whole job fails.
+        /// The reason for failing the Job; nil unless the action is FailJob.
         var message: String?
         /// Whether the failure counts towards the back-off limits.
         var counts: Bool { action != "Ignore" }
@@ -24,7 +24,7 @@ struct PodFailureRules: Sendable {
         return Verdict()
     }
 
-    /// A text that names the match, worded as in Kubernetes.
+    /// Describes how the rule matches the pod, in Kubernetes' words. Returns nil if it does not match.
     private func match(_ rule: JSON, _ pod: PodView, _ action: String) -> String? {
         guard let facts = pod.job else { return nil }
         if let wanted = rule["onExitCodes"], !wanted.isNull {

@@ -14,7 +14,8 @@ struct ControllerSizes: Sendable {
     let caches: Caches
     let scales: ScaleReader
 
-    /// Ends with the first failure, since no budget can be worked out after it.
+    /// Looks up the replica count of each owner. Stops at the first failure, because the budget cannot be computed
+    /// after that.
     func read(_ owners: [Owner]) async -> [Owner: Size] {
         var sizes: [Owner: Size] = [:]
         for owner in owners where sizes[owner] == nil {
@@ -50,7 +51,8 @@ struct ControllerSizes: Sendable {
             return .success(target.uid == owner.uid ? ControllerScale(uid: target.uid, replicas: target.replicas) : nil)
         } catch {
             guard error.isNotFound else { return .failure(DisruptionPlan.Failure(message: error.message)) }
-            // The refusal names the object when only that is missing.
+            // A NotFound error with a name means that the object is missing. Without a name, the subresource is
+            // missing.
             if error.status["details", "name"] != nil { return .success(nil) }
             let resource = scales.resources(of: kind).first?.groupResource ?? owner.kind
             let text = "\(resource) does not implement the scale subresource"

@@ -20,7 +20,7 @@ struct DisruptionLoops: ControllerArea {
             let found = DisruptionPlan.needsSizes(budget) ? await sizes.read(pods.compactMap(\.owner)) : [:]
             var performed = await leader.perform(
                 DisruptionPlan.changes(budget, pods: pods, now: leader.now()) { found[$0] ?? .success(nil) })
-            // No cache event says when such a controller's size becomes readable.
+            // Retry on a timer, because no cache event reports when an owner's replica count becomes available.
             if found.values.contains(where: { $0.isUnknown }) {
                 performed.again = min(performed.again ?? .max, Self.retryMilliseconds)
             }
@@ -39,7 +39,7 @@ struct DisruptionLoops: ControllerArea {
         }
     }
 
-    /// Whether nothing changed that a budget counts.
+    /// Whether a pod update changes none of the fields that affect a budget.
     private static func areAlike(_ old: PodView?, _ new: PodView?) -> Bool {
         guard let old, let new else { return false }
         return old.uid == new.uid && old.labels == new.labels && old.isReady == new.isReady

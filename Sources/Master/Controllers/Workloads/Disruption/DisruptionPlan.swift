@@ -15,7 +15,7 @@ package struct ControllerScale: Sendable, Hashable {
 }
 
 package struct DisruptionPlan: Sendable {
-    /// A pod whose eviction was allowed counts as gone for so long, even when the cache still shows it.
+    /// How long a pod in `disruptedPods` counts as evicted while the cache does not show its deletion.
     static let evictionMilliseconds: Int64 = 120_000
 
     /// Why a budget cannot be worked out.
@@ -23,7 +23,7 @@ package struct DisruptionPlan: Sendable {
         package var message: String
         package init(message: String) { self.message = message }
     }
-    /// nil: the controller does not exist.
+    /// Looks up the desired replicas of a pod's controller. The result is nil if the controller does not exist.
     package typealias Scale = (Owner) -> Result<ControllerScale?, Failure>
 
     let budget: JSON
@@ -31,7 +31,7 @@ package struct DisruptionPlan: Sendable {
     let now: Int64
     private var events: [Change] = []
 
-    /// `pods`: those that the budget selects; `scale` finds the size of a pod's controller.
+    /// `pods` are the pods that the budget selects.
     package static func changes(_ budget: JSON, pods: [PodView], now: Int64, scale: Scale) -> [Change] {
         var plan = DisruptionPlan(budget: budget, pods: pods, now: now)
         return plan.run(scale)
@@ -114,7 +114,7 @@ package struct DisruptionPlan: Sendable {
         return expected(scale).map { ($0, Portion.resolve(least, of: $0, roundUp: true)) }
     }
 
-    /// The sizes of all controllers of the pods together.
+    /// Returns the sum of the desired replicas of the pods' controllers.
     private mutating func expected(_ scale: Scale) -> Result<Int64, Failure> {
         var sizes: [String: Int64] = [:]
         var known: Set<String> = []
@@ -145,7 +145,8 @@ package struct DisruptionPlan: Sendable {
         return .event(budget, warning: true, "UnmanagedPods", text)
     }
 
-    /// Pods whose eviction was allowed and that are not seen to end yet, and how long to wait for that.
+    /// Returns the entries of `disruptedPods` to keep: pods whose eviction was allowed recently and that are not
+    /// terminating yet. `wait` is the time until the first entry expires.
     private mutating func disruptedPods() -> ([String: String], wait: Int64?) {
         let given = budget["status", "disruptedPods"]?.stringMap ?? [:]
         guard !given.isEmpty else { return ([:], nil) }

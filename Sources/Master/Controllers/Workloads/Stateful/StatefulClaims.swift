@@ -14,7 +14,7 @@ struct StatefulClaims: Sendable {
     private let deletesWithSet: Bool
     private let deletesWhenScaled: Bool
 
-    /// `find` gives the claim of a name in the set's namespace.
+    /// `find` looks up a claim by name in the StatefulSet's namespace.
     init(_ set: JSON, _ find: @escaping @Sendable (String) -> JSON?) {
         self.set = set
         self.find = find
@@ -36,7 +36,8 @@ struct StatefulClaims: Sendable {
         }
     }
 
-    /// The missing claims; nil when one is being deleted, so that no pod may use it.
+    /// Returns the claims to create for a pod. Returns nil if the pod must wait because one of its claims is being
+    /// deleted, or is about to be deleted with an earlier pod.
     func missing(_ ordinal: Int64) -> [JSON]? {
         var missing: [JSON] = []
         for template in templates {
@@ -64,7 +65,8 @@ struct StatefulClaims: Sendable {
         return claim
     }
 
-    /// Claims of a pod whose owners do not fit the policy.
+    /// Updates those claims of a pod whose owner references do not match the retention policy. `isCondemned` means that
+    /// a scale-down removes the pod.
     func corrections(_ pod: PodView, _ ordinal: Int64, isCondemned: Bool) -> [Change] {
         templates.compactMap { template in
             guard var claim = find(name(template, ordinal)), !claim.isBeingDeleted,
@@ -75,8 +77,8 @@ struct StatefulClaims: Sendable {
         }
     }
 
-    /// The owners that a claim should have. nil: they are right, or they name an earlier set or pod of the same name,
-    /// and the claim is left alone.
+    /// Returns the owner references that a claim should have. Returns nil if they are already correct, or if they refer
+    /// to an earlier StatefulSet or pod of the same name.
     private func owners(of claim: JSON, _ pod: PodView, isCondemned: Bool) -> [JSON]? {
         func isOurs(_ owner: JSON) -> Bool {
             (owner["kind"] == "StatefulSet" && owner["name"]?.string == set.name)

@@ -6,15 +6,16 @@ import API
 struct StatefulHistory: Sendable {
     static let revisionLabel = "controller-revision-hash"
     private static let hashLabel = "controller.kubernetes.io/hash"
-    /// Characters of the set's name in a revision's name.
+    /// The maximum length of the StatefulSet's name within a revision's name.
     private static let nameMax = 223
 
     let set: JSON
     private let revisions: [JSON]
+    /// The newest revision that has the StatefulSet's current pod template.
     private let same: JSON?
     private let orphans: [JSON]
 
-    /// `revisions`: those of the set and those without an owner.
+    /// `revisions` are the StatefulSet's own revisions and the orphans that it might adopt.
     init(_ set: JSON, _ revisions: [JSON]) {
         self.set = set
         self.revisions = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }

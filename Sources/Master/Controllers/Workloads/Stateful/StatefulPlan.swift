@@ -4,12 +4,12 @@
 
 import API
 
-/// A pod of a stateful set and its number.
+/// A pod of a StatefulSet and its ordinal.
 struct StatefulPod: Sendable {
     let pod: PodView
     let ordinal: Int64
 
-    /// nil when the name is not the set's with a number.
+    /// Returns nil unless the pod's name has the form `<set>-<ordinal>`.
     init?(_ pod: PodView, of set: String) {
         let prefix = "\(set)-"
         guard pod.name.hasPrefix(prefix) else { return nil }
@@ -29,21 +29,23 @@ package struct StatefulPlan: Sendable {
     package static let kind = GroupVersionKind("apps", "v1", "StatefulSet")
     static let nameLabel = "statefulset.kubernetes.io/pod-name"
     static let indexLabel = "apps.kubernetes.io/pod-index"
-    /// Pods created or deleted in one round.
+    /// The maximum number of pods to create or delete in one round.
     static let burstMax = 500
 
     let set: JSON
     let now: Int64
     let history: StatefulHistory
     let claims: StatefulClaims
-    /// By ordinal: those that the set should have, and those that are too many.
+    /// The pods whose ordinal is in the desired range, sorted by ordinal. `condemned` holds the pods outside that
+    /// range.
     private(set) var replicas: [StatefulPod] = []
     private(set) var condemned: [StatefulPod] = []
     let range: Range<Int64>
     var changes: [Change] = []
     var deletedCurrent: Int64 = 0
 
-    /// `pods` and `revisions`: its own and those without a controller; `claim` gives the claim of a name.
+    /// `pods` and `revisions` are the StatefulSet's own objects and the orphans that it might adopt. `claim` looks up a
+    /// PersistentVolumeClaim by name.
     package static func changes(
         _ set: JSON, pods: [PodView], revisions: [JSON], now: Int64,
         claim: @escaping @Sendable (String) -> JSON? = { _ in nil }
@@ -55,7 +57,7 @@ package struct StatefulPlan: Sendable {
         let claimed = ownership.changes(members)
         let history = StatefulHistory(set, revisions)
         let revised = set.isBeingDeleted ? [] : history.changes()
-        // The next round sees the pods and the revision as they are then.
+        // Settle ownership and revisions first, and leave the pods to the next round.
         guard claimed.isEmpty && revised.isEmpty, let update = history.update, let current = history.current else {
             return claimed + revised
         }
@@ -93,7 +95,8 @@ package struct StatefulPlan: Sendable {
 
     // Pods that the set should have.
 
-    /// False when the rest has to wait.
+    /// Creates the missing pods and repairs the existing ones. Returns false if an ordered StatefulSet must wait for a
+    /// pod before it does anything else.
     private mutating func keepReplicas(_ current: JSON, _ update: JSON) -> Bool {
         var next = range.lowerBound
         var created = 0
@@ -116,7 +119,8 @@ package struct StatefulPlan: Sendable {
         return true
     }
 
-    /// False when the pod is not up: a set that starts its pods in order then waits.
+    /// Deletes a finished pod, or repairs the labels and claims of a live one. Returns false if the pod is not ready
+    /// or, in an ordered StatefulSet, not yet available.
     private mutating func keep(_ one: StatefulPod) -> Bool {
         let pod = one.pod
         if pod.isFinished {
@@ -149,14 +153,14 @@ package struct StatefulPlan: Sendable {
 
     private mutating func create(_ ordinal: Int64, _ current: JSON, _ update: JSON) {
         let name = "\(set.name)-\(ordinal)"
-        // A claim that is being deleted would vanish under the new pod.
+        // Wait while a claim is being deleted, because the new pod would lose its volume.
         guard let missing = claims.missing(ordinal) else { return changes.append(.again(milliseconds: 1000)) }
         createClaims(missing, name)
         let keepsOld = ordinal < range.lowerBound + partition
         changes += [.create(.pods, pod(name, ordinal, keepsOld ? current : update)), event("Create", name)]
     }
 
-    /// Pods below it keep the current revision.
+    /// The partition of the rolling update: this many pods, from the lowest ordinal, keep the current revision.
     private var partition: Int64 {
         let strategy = set["spec", "updateStrategy"]
         guard let rolling = strategy?["rollingUpdate"], !rolling.isNull else {
@@ -187,7 +191,8 @@ package struct StatefulPlan: Sendable {
         changes += [.delete(.pods, Target(one.pod), DeleteOptions(uid: one.pod.uid)), event("Delete", one.pod.name)]
     }
 
-    // Surplus pods are deleted, the highest ordinal first.
+    // Deletes the surplus pods, the highest ordinal first. Returns false if an ordered StatefulSet still has any, so
+    // that the rolling update must wait.
 
     private mutating func dropCondemned() -> Bool {
         guard isOrdered else {
@@ -195,14 +200,16 @@ package struct StatefulPlan: Sendable {
             return true
         }
         guard let last = condemned.last else { return true }
-        // A pod that is not ready blocks the others, unless it is the one to be deleted.
+        // The pod with the highest ordinal is deleted if it is available, or if it is the first surplus pod that is
+        // not.
         let firstDown = condemned.first { !isAvailable($0.pod) }
         if last.pod.isBeingDeleted { return false }
         if isAvailable(last.pod) && isReady(last.pod) || firstDown?.ordinal == last.ordinal { delete(last) }
         return false
     }
 
-    // Updating.
+    // Performs the rolling update: deletes outdated pods, the highest ordinal first, so that they are recreated with
+    // `revision`. Without `maxUnavailable`, it handles one pod at a time.
 
     private mutating func update(to revision: String) {
         let strategy = set["spec", "updateStrategy"]
@@ -217,7 +224,7 @@ package struct StatefulPlan: Sendable {
         let isPlain = strategy?["rollingUpdate"]?["maxUnavailable"] == nil
         var expected = range.upperBound
         for one in replicas.reversed() where one.ordinal >= lowest && budget > 0 {
-            // A pod that is not created yet counts as one that is not up.
+            // A gap in the ordinals is a pod that has yet to be created, so wait for it.
             if isPlain && one.ordinal != expected - 1 { return }
             expected = one.ordinal
             if one.revision != revision && !one.pod.isBeingDeleted {
