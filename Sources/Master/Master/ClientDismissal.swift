@@ -16,7 +16,7 @@ final class ClientDismissal: Sendable {
     private let logger: Logger
     private let dismiss: @Sendable () -> Void
     private struct State {
-        /// Runs while there is no leader.
+        /// The task that dismisses clients. It runs only while there is no leader.
         var task: Task<Void, Never>?
         var isStopped = false
     }
@@ -28,7 +28,8 @@ final class ClientDismissal: Sendable {
         self.dismiss = dismiss
     }
 
-    /// The pause before the next round, after this time without a leader.
+    /// The pause before clients are dismissed again. It equals the time without a leader so far, between 1 and 30
+    /// seconds.
     private static func pause(after leaderless: Duration) -> Duration { min(max(leaderless, grace), pauseMax) }
 
     func start() {

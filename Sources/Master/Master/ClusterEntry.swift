@@ -18,14 +18,15 @@ struct ClusterEntry: Sendable {
 
     private var store: String { configuration.storeDirectory }
 
-    /// Whether it must join before its replica can be opened.
+    /// Whether this master must join its cluster before its replica can be opened.
     func isNeeded() throws -> Bool {
         guard try ClusterRecord(configuration.identityDirectory) != nil || configuration.joins else { return false }
         if try UnusedStore.clear(store) { return true }
         return !StoreIdentity.hasData(store)
     }
 
-    /// Returns when the store has an identity in the cluster. After each failed try `tell` gets the reasons.
+    /// Tries to join until a member accepts this master and the store has its member ID. After each failed round,
+    /// `tell` receives an explanation.
     func join(_ tell: (String) -> Void) async throws {
         while true {
             var reasons: [String] = []
@@ -48,7 +49,7 @@ struct ClusterEntry: Sendable {
         return me
     }
 
-    /// The members as they were last known, then those that the flags name.
+    /// The other members to ask: those in the `ClusterRecord`, then those in `--initial-cluster`.
     private func others() throws -> [PeerAddress] {
         let me = try me()
         let recorded = try ClusterRecord(configuration.identityDirectory)?.members ?? []
@@ -66,7 +67,7 @@ struct ClusterEntry: Sendable {
         let here = directory.members.first { $0.host == me.host && $0.port == me.port }
         let number: PeerID
         if let here, here.name.isEmpty {
-            // Added by 'tern member add', and never started.
+            // The member was added by 'tern member add' and has never started, so its ID can be used as it is.
             number = here.id
         } else {
             let wish = PeerReentry(cluster: cluster, member: here?.id ?? me.id)
@@ -79,8 +80,7 @@ struct ClusterEntry: Sendable {
             PeerAddress(id: $0.id, name: $0.name, host: $0.host, port: $0.port)
         }
         let own = PeerAddress(id: number, name: me.name, host: me.host, port: me.port)
-        // The members to connect to until the store has its own list; the record is written again when this master is a
-        // member.
+        // Record the members, so that the replica can reach them until the store has its own member list.
         try ClusterRecord(cluster: directory.cluster, members: members + [own])
             .write(configuration.identityDirectory)
         try StoreIdentity(cluster: directory.cluster, member: number).write(to: store)

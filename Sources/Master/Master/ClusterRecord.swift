@@ -18,8 +18,8 @@ package struct ClusterRecord: Hashable, Sendable {
 
     static func path(_ identityDirectory: String) -> String { "\(identityDirectory)/\(fileName)" }
 
-    /// Reads the record; nil if no cluster was founded with this identity, or if the founding program did not record
-    /// it.
+    /// Reads the record. Returns nil if the file does not exist: no cluster was bootstrapped with this identity, or an
+    /// older version bootstrapped it.
     package init?(_ identityDirectory: String) throws {
         let path = Self.path(identityDirectory)
         guard PrivateFile.exists(path) else { return nil }

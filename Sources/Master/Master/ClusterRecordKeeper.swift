@@ -24,7 +24,8 @@ final class ClusterRecordKeeper: Sendable {
                 var complaint = ""
                 while !Task.isCancelled {
                     do { try keep() } catch {
-                        // The directory may be read-only: the members still ask each other before they found a cluster.
+                        // Only warn, because the directory may be read-only. Even without a record, masters ask each
+                        // other before they bootstrap a cluster.
                         if complaint != "\(error)" { logger.warning("the cluster is not recorded: \(error)") }
                         complaint = "\(error)"
                     }
@@ -36,8 +37,8 @@ final class ClusterRecordKeeper: Sendable {
 
     func stop() { task.withLock { $0?.cancel() } }
 
-    /// Writes the cluster's members to the record if they have changed. Waits for a leader, since only then are they
-    /// known.
+    /// Writes the cluster's members to the record if they have changed. Does nothing until there is a leader and this
+    /// member has caught up, because the member list may be outdated before that.
     private func keep() throws {
         let status = replica.status
         guard status.leader != nil, status.hasJoined, !status.isBehind else { return }

@@ -13,7 +13,7 @@ struct DutyParts {
     let identity: ClusterIdentity
     let replica: Replica
     let server: APIServer
-    /// This program's.
+    /// The version of this program.
     let version: String
     let controllers: ControllerGroup
     let scheduling: SchedulerMetrics
@@ -80,7 +80,7 @@ extension ValueEncryption: Duty {
     func end() { lead(nil) }
 }
 
-/// Writes whether the servers of aggregated APIs answer.
+/// The duty that writes the availability of aggregated API servers into their APIService objects.
 private struct RemoteAPIDuty: Duty {
     static let duty = DutyName.remoteAPIs
     let server: APIServer

@@ -1,5 +1,5 @@
-// Recognises the keys of kube-apiserver in a store. A master cannot read them and would serve an empty cluster.
-// `tern kv` serves any keys and never asks.
+// Detects a store that was written by kube-apiserver. A master cannot read such data and would serve an empty cluster.
+// `tern kv` serves any data and does not make this check.
 import KVCore
 
 package enum ForeignStore {
@@ -7,8 +7,8 @@ package enum ForeignStore {
         "the keys are those of kube-apiserver, which Tern's masters cannot read. 'tern kv' can serve them to "
         + "kube-apiserver; to move the objects to Tern, copy them through the API (docs/moving.md)"
 
-    /// Whether a store holds the data of another API server. Every cluster has namespaces; a store that also has them
-    /// under Tern's keys is a master's. `count` gives the number of keys in a range.
+    /// Whether a store holds kube-apiserver's data: it has namespaces under kube-apiserver's key prefix, but none under
+    /// Tern's. `count` returns the number of keys in a range.
     package static func isForeign(count: (KeyRange) -> Int) -> Bool {
         count(.prefix(Key("/registry/namespaces/"))) > 0 && count(.prefix(Key("/registry/core/namespaces/"))) == 0
     }

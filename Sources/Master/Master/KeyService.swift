@@ -28,7 +28,8 @@ package struct KeyService: Sendable {
         return certificate.commonName == sender && certificate.organizations.contains("system:masters")
     }
 
-    /// Writes the files into the `pki` directory. Each new key set must share a key with the one in use.
+    /// Writes the files into the `pki` directory. Throws unless, for each cluster key, the new files trust at least one
+    /// key that this process trusts.
     package func take(_ files: KeyFiles) throws {
         let facts = try files.facts()
         for key in ClusterKey.allCases {
@@ -39,7 +40,8 @@ package struct KeyService: Sendable {
         try files.write(directory)
     }
 
-    /// Takes a request's body; returns the answer's. The restart comes once the answer was sent.
+    /// Handles a request with new key files and returns the response. The caller restarts the master after it has sent
+    /// that response.
     func answer(_ body: ByteBuffer) -> (status: Int, body: JSON) {
         do {
             try take(KeyFiles(try JSON.parse(Array(body.readableBytesView)).stringMap))

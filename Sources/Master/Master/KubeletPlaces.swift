@@ -14,6 +14,7 @@ package struct KubeletPlaces: Sendable {
         ranges = [configuration.serviceNetwork, configuration.podNetwork].flatMap { CIDR.list($0) ?? [] }
     }
 
+    /// Whether the address cannot be a kubelet's, because it has a master's port or is a Service or pod address.
     package func isForeign(_ host: String, _ port: Int) -> Bool {
         ports.contains(port) || IPAddress(host).map { address in ranges.contains { $0.contains(address) } } ?? false
     }

@@ -44,7 +44,7 @@ package final class MasterNode: Sendable {
     private let encryption: ValueEncryption?
     private let keyCheck = KeyCheck()
     private let dismissal: ClientDismissal
-    /// Reaches the objects of aggregated servers for the controllers.
+    /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
     private let api: RESTClient
     private let logger: Logger
 
@@ -175,7 +175,7 @@ package final class MasterNode: Sendable {
         }
     }
 
-    /// Hands leadership over, lets requests in flight end, closes the data.
+    /// Transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
         server.drain()
         dismissal.stop()
@@ -234,7 +234,7 @@ package final class MasterNode: Sendable {
             !result.initialPeers.contains(where: { $0.id == own.member })
         {
             result.joins = true
-            // Other masters may have joined since the flags were written.
+            // Prefer the recorded members, because other masters may have joined since the flags were written.
             let recorded = try ClusterRecord(directory)?.members ?? []
             if !recorded.isEmpty { result.initialPeers = recorded }
         }
@@ -244,7 +244,8 @@ package final class MasterNode: Sendable {
                 logger.warning("the cluster is not recorded: \(error)")
             }
         }
-        // With this record, a master that the others refused as a founder joins at its next start.
+        // Write the record when this master bootstraps the cluster, and also when the others refuse it as a founder. In
+        // the second case, the record makes it join at its next start.
         (result.willFound, result.wasRefused) = (record, record)
         return result
     }

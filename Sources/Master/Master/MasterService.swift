@@ -75,7 +75,7 @@ struct MasterService: HTTPService {
         }
     }
 
-    /// Answers a client that has the right.
+    /// Handles a request that has been authorized.
     private func serve(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
         if request.method == "GET", let component = logs.component(of: request.path) {
             Task { await logs.serve(component, request, response) }

@@ -30,7 +30,7 @@ final class SchedulerMetrics: Sendable {
         switch measure {
         case .algorithm(let time): algorithms.observe(time / .seconds(1))
         case .attempt(let result, let time): attempts.observe(time / .seconds(1), [Self.profile, result.rawValue])
-        // Beyond 15 attempts the exact number says nothing new.
+        // Limit the number of label values by reporting more than 15 attempts as "15+".
         case .scheduled(let time, let count): waits.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])
         case .volumes(let time): volumes.observe(time / .seconds(1), ["bind"])
         }

@@ -62,7 +62,7 @@ final class ServingCertificate: Sendable {
     func stop() { task.withLock { $0?.cancel() } }
 
     private func look(_ client: any ObjectClient) async throws {
-        // The state in memory is enough: it needs no leader.
+        // List with resourceVersion "0", which reads the local state and works without a leader.
         let wish = ListOptions(fieldSelector: "metadata.name=\(ControlPlaneNames.object)", resourceVersion: "0")
         let found = try await client.list(.configMaps, namespace: "kube-system", wish)
         try show(found.items.first.map { ControlPlaneNames($0) } ?? ControlPlaneNames())

@@ -13,7 +13,7 @@ package struct SigningRefusal: Error, CustomStringConvertible {
 package enum SigningAuthority {
     static let secondsMax: Int64 = 365 * 86_400
 
-    /// `taken` gives the names and addresses that no kubelet may serve under.
+    /// `taken` returns the names and addresses that no kubelet's serving certificate may contain.
     static func make(
         _ authority: NetPKI.CertificateAuthority, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
     ) -> Controllers.CertificateAuthority {
@@ -24,7 +24,8 @@ package enum SigningAuthority {
             }, masterTicket: { MasterTicket.secretName($0) }, taken: taken)
     }
 
-    /// Signs a request for the purpose of the asked signer alone, whatever else it names.
+    /// Signs a request. The certificate gets only the signer's own usage, server or client authentication, whatever
+    /// else the request asks for.
     package static func sign(
         _ text: String, for signer: String, usages: [String], seconds: Int64?, by authority: NetPKI.CertificateAuthority
     ) throws -> String {

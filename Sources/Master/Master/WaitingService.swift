@@ -10,7 +10,7 @@ final class WaitingService: HTTPService {
 
     init(_ why: String) { self.why = Mutex(why) }
 
-    /// Sets the reason; true when it is a new one.
+    /// Sets the reason for waiting, and returns whether it has changed.
     func tell(_ text: String) -> Bool {
         why.withLock { why in
             defer { why = text }

@@ -22,7 +22,7 @@ final class ComponentDuty: Duty {
     private let logger: Logger
     private let task = DutyTask()
 
-    /// `tls` has the client certificate of a master, and `version` is this program's.
+    /// `tls` contains the master's client certificate, and `version` is the version of this program.
     init(
         tls: ClientTLS, port: Int, version: String, replica: Replica, caches: Caches, group: any EventLoopGroup,
         logger: Logger
@@ -42,7 +42,7 @@ final class ComponentDuty: Duty {
     func close() async { await http.shutdown() }
 
     private func run(_ client: any ObjectClient) async {
-        // The version of a node decides whether it gets such pods.
+        // Wait for current caches, because a node's version decides whether it gets component pods.
         await client.bringUpToDate([caches.nodes.copy, caches.pods.copy])
         var complaint = ""
         while !Task.isCancelled {
@@ -61,7 +61,7 @@ final class ComponentDuty: Duty {
 
     private func round(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
         let nodes = caches.nodes.all
-        // The kubelet of an earlier version would try to run these pods.
+        // Skip nodes of any other version, because an older kubelet would try to run these pods.
         let earlier = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
         var hosts: [ComponentHost] = []
         for master in masters where !earlier.contains(master.name) {

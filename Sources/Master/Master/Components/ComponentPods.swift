@@ -152,8 +152,8 @@ package struct ComponentPods: Sendable {
         }
     }
 
-    /// The status fields whose change requires a write. The node controller marks the pods of an unready node as not
-    /// ready, but only in their conditions.
+    /// Returns the status fields whose change requires a write. The Ready condition is included as well as the
+    /// container's `ready`, because the node controller changes only the condition.
     private static func facts(_ status: JSON) -> [JSON?] {
         let container = status["containerStatuses"]?.elements.first
         let ready = status["conditions"]?.elements.first { $0["type"] == "Ready" }

@@ -1,12 +1,12 @@
 // A master's settings for encryption at rest, from `--encryption-provider-config` and related flags.
 
-/// The flags of kube-apiserver.
+/// The equivalents of kube-apiserver's encryption flags.
 package struct EncryptionSettings: Sendable {
     /// The configuration file; nil selects the cluster's default file in `pki`, if it exists.
     package var file: String?
-    /// Whether `file` is read again when it changes; the cluster's own always is.
+    /// Whether `file` is reloaded when it changes. The cluster's default file is always reloaded.
     package var isReread = false
-    /// Whether a master serves although it lacks keys of stored values.
+    /// Whether the master serves requests even if it lacks the keys of some stored values.
     package var acceptsUnreadable = false
 
     package init(file: String? = nil, isReread: Bool = false, acceptsUnreadable: Bool = false) {

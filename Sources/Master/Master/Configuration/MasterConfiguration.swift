@@ -22,7 +22,7 @@ package struct InitialMember: Hashable, Sendable {
         self.port = port
     }
 
-    /// Reads `m1=https://10.0.0.1:2380,m2=...`; nil when a part is malformed or a name stands twice.
+    /// Parses `m1=https://10.0.0.1:2380,m2=...`. Returns nil if an entry is malformed or a name occurs twice.
     package static func parse(_ text: String) -> [InitialMember]? {
         var members: [InitialMember] = []
         for part in text.split(separator: ",") {
@@ -65,16 +65,16 @@ package struct MasterConfiguration: Sendable {
     /// The Service CIDR, which contains the two addresses below. A dual-stack cluster has two, separated by a comma,
     /// the primary one first. The same applies to `dnsAddress` and `podNetwork`.
     package var serviceNetwork = "10.96.0.0/16"
-    /// The cluster exists: this master joins it, and never founds one.
+    /// Whether this master must join an existing cluster and never bootstrap a new one.
     package var joins = false
     package var serviceAddress = "10.96.0.1"
     package var dnsAddress = "10.96.0.10"
     package var clusterDomain = "cluster.local"
     package var podNetwork = "10.244.0.0/16"
-    /// Prefix lengths of the nodes' ranges.
+    /// The prefix length of a node's IPv4 pod CIDR; `nodePrefixV6` is that for IPv6.
     package var nodePrefix = 24
     package var nodePrefixV6 = 64
-    /// Tells workers that join how packets travel between them: `vxlan`, `host-gw` or `none`.
+    /// Passed to joining workers: how pod traffic travels between nodes (`vxlan`, `host-gw` or `none`).
     package var overlay = "vxlan"
     /// Passed to joining workers: whether they enforce NetworkPolicies and run the service proxy.
     package var hasPolicies = true
@@ -85,7 +85,7 @@ package struct MasterConfiguration: Sendable {
     package var podProcessesMax: Int64 = -1
     package var nodeMonitorPeriodMilliseconds: Int64 = 1000
     package var nodeMonitorGraceMilliseconds: Int64 = 8000
-    /// Seconds that pods tolerate an unready or unreachable node unless they say otherwise.
+    /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints.
     package var notReadyTolerationSeconds: Int64 = 10
     package var unreachableTolerationSeconds: Int64 = 10
     /// Defaults and exemptions of Pod Security.
@@ -94,7 +94,7 @@ package struct MasterConfiguration: Sendable {
     package var access = AccessSettings()
     /// Tokens of service accounts.
     package var serviceAccounts = ServiceAccountSettings()
-    /// Stops this process gracefully and starts its program again. If nil, the operator does it.
+    /// Stops this process gracefully and starts it again. If nil, the operator has to restart the master.
     package var restart: (@Sendable () -> Void)?
     /// Encryption at rest.
     package var encryption = EncryptionSettings()
@@ -118,7 +118,7 @@ package struct MasterConfiguration: Sendable {
         self.initialCluster = initialCluster
     }
 
-    /// Takes over the checked ranges and addresses.
+    /// Copies the validated ranges and addresses into this configuration.
     package mutating func use(_ network: ClusterNetwork) {
         serviceNetwork = network.services.map(\.description).joined(separator: ",")
         serviceAddress = network.serviceAddress
@@ -157,14 +157,14 @@ package struct MasterConfiguration: Sendable {
         return settings
     }
 
-    /// The ranges that nodes' ranges are cut from, the primary one first.
+    /// The cluster CIDRs from which the nodes' pod CIDRs are allocated, the primary one first.
     var podRanges: [PodRange] {
         podNetwork.split(separator: ",").map(String.init).compactMap {
             PodRange($0, nodePrefix: $0.contains(":") ? nodePrefixV6 : nodePrefix)
         }
     }
 
-    /// The cluster's ID by which masters that join ask for it.
+    /// The cluster ID that is derived from the cluster token. A joining master sends it to identify its cluster.
     var configuredCluster: UInt64 { fnv64(clusterToken) }
 
     var peers: [PeerAddress] {

@@ -11,7 +11,7 @@ package struct ServiceAccountSettings: Sendable {
     package var audiences: [String] = []
     /// The URL at which relying parties find the public keys; nil for the default below the issuer.
     package var jwksURI: String?
-    /// Whether tokens of pods are valid for a year, for clients that read the file only at their start.
+    /// Whether the service account tokens of pods are valid for a year, for clients that read the token file only once.
     package var extendsTokens = true
     /// Additional keys whose tokens are accepted.
     package var keys: [ServiceAccountPublicKey] = []

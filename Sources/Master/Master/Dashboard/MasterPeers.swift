@@ -31,7 +31,7 @@ struct MasterPeers: Sendable {
     /// The members with an API of their own, this master included.
     var members: [ReplicaMember] { replica.status.members.filter { !$0.isWitness } }
 
-    /// The other masters' answers by name.
+    /// Sends a GET for `target` to every other master, and returns the responses by master name.
     func ask(_ target: String) async -> [String: JSON] {
         let others = members.filter { $0.id != replica.configuration.id }
         return await withTaskGroup(of: (String, JSON?).self) { group in

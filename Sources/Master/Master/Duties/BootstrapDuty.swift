@@ -12,7 +12,7 @@ final class BootstrapDuty: Duty {
     static let duty = DutyName.bootstrap
     static let publishEvery: Duration = .seconds(2)
     static let retryAfter: Duration = .milliseconds(200)
-    /// The number of rounds between checks of objects that only people change.
+    /// The number of rounds between repairs of the objects that change only if a user edits them.
     static let repairEvery = 15
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
@@ -47,7 +47,8 @@ final class BootstrapDuty: Duty {
             through: client)
     }
 
-    /// A policy or webhook may forbid this binding; the rest of the bootstrap then continues.
+    /// Creates the administrators' role binding, and returns whether that succeeded. A failure is only logged, because
+    /// a policy or webhook may forbid the binding and the bootstrap must continue.
     private func bindAdministrators(_ bootstrap: Bootstrap) async -> Bool {
         do throws(StatusError) {
             try await bootstrap.administrators()

@@ -9,7 +9,7 @@ package struct LeaderTerm: Sendable {
     package let number: Term
     /// A client whose writes carry the term as a fence.
     package let client: any ObjectClient
-    /// The same, which also reaches the objects of aggregated servers.
+    /// Like `client`, but it also reaches the resources of aggregated API servers.
     package let wideClient: any ObjectClient
 
     package init(_ number: Term, client: any ObjectClient, wideClient: any ObjectClient) {
@@ -28,13 +28,13 @@ package enum DutyName: String, CaseIterable, Sendable {
 package protocol Duty: Sendable {
     /// The duty's entry in the list of all duties. A duty without one would never start.
     static var duty: DutyName { get }
-    /// This master takes requests, and may lead later: fills caches.
+    /// Called when this master starts serving, before it may become the leader. A duty can fill its caches here.
     func prepare()
-    /// This master leads. An earlier term has ended.
+    /// Called when this master becomes the leader. `end` has already been called for any earlier term.
     func begin(_ term: LeaderTerm)
-    /// This master no longer leads.
+    /// Called when this master loses leadership.
     func end()
-    /// The master stops.
+    /// Called when the master shuts down.
     func close() async
 }
 
@@ -74,13 +74,13 @@ package final class Duties: Sendable {
 
     package func prepare() { for lane in lanes { lane.duty.prepare() } }
 
-    /// Returns at once.
+    /// Tells all duties that this master leads, without waiting for them.
     package func begin(_ term: LeaderTerm) { for lane in lanes { lane.terms.yield(term) } }
 
-    /// Returns at once.
+    /// Tells all duties that this master no longer leads, without waiting for them.
     package func end() { for lane in lanes { lane.terms.yield(nil) } }
 
-    /// Ends them permanently.
+    /// Stops all duties permanently and waits for them.
     package func close() async {
         for lane in lanes { lane.terms.finish() }
         for lane in lanes {
@@ -90,7 +90,7 @@ package final class Duties: Sendable {
     }
 }
 
-/// The task of a duty: a new one replaces it.
+/// Holds the running task of a duty. Starting a new task cancels the previous one.
 final class DutyTask: Sendable {
     private let task = Mutex<Task<Void, Never>?>(nil)
 

@@ -11,7 +11,7 @@ struct DataKey: Sendable {
     let wrapped: WrappedKey
     private let secret: SymmetricKey
 
-    /// Throws when the plugin's answer cannot be a key.
+    /// Throws if the secret that the plugin returned has an invalid length.
     init(_ wrapped: WrappedKey, secret: [UInt8]) throws(EncryptionError) {
         let sizes = wrapped.use == .seed ? [Self.seedBytes] : [16, 24, 32]
         guard sizes.contains(secret.count) || (wrapped.use == .seed && secret.count > Self.seedBytes) else {

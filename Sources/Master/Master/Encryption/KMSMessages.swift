@@ -1,5 +1,5 @@
 // The messages of Kubernetes' KMS v2 API (`k8s.io/kms/apis/v2`), and the stored form of a value whose data key a plugin
-// has encrypted (`EncryptedObject`). Pure; bounded as in Kubernetes.
+// has encrypted (`EncryptedObject`). The size limits are those of Kubernetes. No I/O.
 import Objects
 import Protobuf
 
@@ -9,7 +9,7 @@ struct WrappedKey: Hashable, Sendable {
     enum Use: Int, Sendable {
         /// The data key is the AES-GCM key itself.
         case key = 0
-        /// HKDF makes an AES-GCM key for each value from it.
+        /// The data key is a seed, from which HKDF derives a separate AES-GCM key for each value.
         case seed = 1
     }
     /// The ID of the plugin's key that encrypted the data key.

@@ -86,7 +86,7 @@ final class KMSPlugin: ValueSealer {
 
     // MARK: - The plugin
 
-    /// Asks the plugin for its state periodically. Returns after the first answer.
+    /// Checks the plugin's status once, and then keeps checking it periodically in the background.
     func start() async {
         await check()
         state.withLock { state in
@@ -134,8 +134,8 @@ final class KMSPlugin: ValueSealer {
         }
     }
 
-    /// Encrypts new values with a data key that this key of the plugin has encrypted: one that a master has recorded,
-    /// or a new one.
+    /// Selects the data key for new values: one that is encrypted with the plugin's key `keyID`. It reuses a data key
+    /// that a master has recorded, or else creates one.
     private func use(_ keyID: String) async throws(EncryptionError) {
         let until = ContinuousClock.now + Self.writesFor
         let known = state.withLock { state -> DataKey? in
@@ -171,7 +171,7 @@ final class KMSPlugin: ValueSealer {
 
     // MARK: - Data keys of other masters
 
-    /// Has the plugin decrypt the recorded data keys that this master does not know yet.
+    /// Asks the plugin to decrypt the recorded data keys that this master does not know yet.
     func learn() async {
         var wanted: [WrappedKey] = []
         store.view().forEach(.prefix(Key("\(Self.storePrefix)\(settings.name)/"))) { record in

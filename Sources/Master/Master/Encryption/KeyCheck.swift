@@ -1,6 +1,6 @@
-// Checks that this master has the encryption keys of all stored values. Without them it serves nothing and reports why,
-// and keeps checking: its state may just be outdated, if others re-encrypted the values while it was down. The only
-// master of a cluster exits instead.
+// Checks that this master has the encryption keys of all stored values. If a key is missing, the master serves nothing
+// and reports why. It keeps checking, because its state may only be outdated: the others may have re-encrypted the
+// values while it was down. The only master of a cluster exits instead.
 import KVReplica
 import Logging
 import Objects
@@ -10,7 +10,7 @@ final class KeyCheck: Sendable {
     private static let periodMilliseconds = 1000
     private let found = Mutex<String?>(nil)
 
-    /// The reason why this master serves nothing; nil if it has the keys.
+    /// The reason why this master refuses to serve; nil if it has all keys.
     var problem: String? { found.withLock { $0 } }
 
     /// Starts checking that this master has the keys of the stored values. With `acceptsUnreadable`, a missing key only

@@ -13,7 +13,7 @@ import Synchronization
 
 final class ValueEncryption: Sendable {
     private static let tickMilliseconds = 500
-    /// Ticks between readings of the file, and between searches for values to rewrite.
+    /// The number of ticks between reloads of the file, and between searches for values to re-encrypt.
     private static let fileTicks = 10, searchTicks = 20
     private static let renewedAtOnce = 200
 
@@ -21,7 +21,7 @@ final class ValueEncryption: Sendable {
         var text: [UInt8]
         var configuration: EncryptionConfiguration
         var plugins: [KMSPlugin] = []
-        /// Keys that other masters do not have, by master.
+        /// The fingerprints of this master's keys that other masters lack, by master name.
         var lacking: [String: Set<String>] = [:]
         var complaint = ""
         var fence: Term?
@@ -40,7 +40,7 @@ final class ValueEncryption: Sendable {
     private let state: Mutex<State>
     let store: EncryptedStore
 
-    /// The file that applies to a master; nil if it encrypts nothing.
+    /// The path of the master's encryption configuration; nil if it has none.
     static func file(_ configuration: MasterConfiguration) -> String? {
         if let file = configuration.encryption.file { return file }
         let own = KeyFile.path(configuration.identityDirectory)
@@ -86,7 +86,7 @@ final class ValueEncryption: Sendable {
         { settings in plugins.first { $0.settings == settings } ?? UnreachablePlugin(settings) }
     }
 
-    /// Encrypts with this configuration from now on, as far as the other masters have its keys.
+    /// Switches to this configuration. Keys that another master lacks are avoided for writing; see `KeyRing`.
     private func use(_ configuration: EncryptionConfiguration, _ plugins: [KMSPlugin]) {
         let view = replica.view(), sealer = Self.sealer(plugins)
         let all = KeyRing(configuration, plugin: sealer)
@@ -113,7 +113,8 @@ final class ValueEncryption: Sendable {
 
     private var others: [String] { replica.status.members.filter { !$0.isWitness && $0.name != master }.map(\.name) }
 
-    /// The check `kms-providers`, as in Kubernetes: it is there with plugins, and where the file is read again.
+    /// The result of the `kms-providers` health check. As in Kubernetes, the check exists only if there are KMS plugins
+    /// or the file is reloaded automatically; otherwise this is nil.
     var health: (name: String, problem: String?)? {
         let plugins = state.withLock { $0.plugins }
         if plugins.isEmpty && !(isReread && isGiven) { return nil }
@@ -145,7 +146,8 @@ final class ValueEncryption: Sendable {
         }
     }
 
-    /// Throws when the store has values that none of these keys decrypts. A silent plugin is no reason to stop.
+    /// Throws if the store has values that `keys` cannot decrypt. A KMS value counts as readable if its plugin is
+    /// configured, even while the plugin is unreachable.
     static func check(_ view: KVView, _ keys: KeyRing?, _ file: String?) throws(MasterError) {
         let missing = StoredKeys.missing(view) { record in
             guard let keys else { return false }
@@ -202,7 +204,8 @@ final class ValueEncryption: Sendable {
                     : "these masters run without \(file), or an earlier version: \(silent.joined(separator: ", "))"))
     }
 
-    /// An invalid file is ignored.
+    /// Reloads the configuration file if it has changed. A file that is invalid or lacks a needed key is logged and
+    /// ignored.
     private func reread() async {
         do throws(MasterError) {
             let (text, configuration) = try Self.read(file)

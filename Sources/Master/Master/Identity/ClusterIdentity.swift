@@ -15,7 +15,7 @@ package struct ClusterIdentity: Sendable {
     /// Cross-signed certificates that chain the cluster's CA to earlier ones (`CertificateAuthority.bridge`).
     private var bridgesPEM = ""
 
-    /// The file that is made last: a directory that has it is complete.
+    /// The file that is written last, so that its presence marks a complete directory.
     package static let lastFile = "sa.key"
 
     /// Reads the directory, which must exist, and creates missing files. Several masters may share it and start
@@ -36,11 +36,12 @@ package struct ClusterIdentity: Sendable {
         if PrivateFile.exists(bridges) { bridgesPEM = try PrivateFile.read(bridges) }
     }
 
-    /// A master's own certificates are issued at each start and kept in memory, where nothing renews them: they last as
-    /// long as their CA.
+    /// The lifetime of a master's own certificates. It is as long as that of a CA, because they are issued at each
+    /// start and never renewed while the master runs.
     private static let ownSeconds: Int64 = 10 * 365 * 86_400
 
-    /// The API server's certificate, with every name by which clients reach it. `further`: those of all masters.
+    /// Issues the API server's certificate, with every name by which clients reach this master. `further` holds the
+    /// names that all masters share.
     package func servingCertificate(
         name: String, addresses: [String], serviceAddress: String, clusterDomain: String,
         further: ControlPlaneNames = ControlPlaneNames()
@@ -58,7 +59,8 @@ package struct ClusterIdentity: Sendable {
         return issued
     }
 
-    /// The client certificate of a master towards kubelets. Its user has the rights of `tern:kubelet-client`.
+    /// The client certificate with which a master calls kubelets. Its user has the permissions of
+    /// `tern:kubelet-client`.
     package func kubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
         try ownCertificate(Authenticator.kubeletClientName)
     }
@@ -69,12 +71,12 @@ package struct ClusterIdentity: Sendable {
         try ownCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
     }
 
-    /// The client certificate of a master towards itself, as the controllers, for objects of aggregated servers.
+    /// The client certificate with which the controllers call their own master, to access aggregated APIs.
     package func controllerCertificate() throws(PKIError) -> IssuedCertificate {
         try ownCertificate("system:kube-controller-manager")
     }
 
-    /// The client certificate of a master that asks others how they are.
+    /// The client certificate with which a master queries the status of other masters.
     package func masterCertificate() throws(PKIError) -> IssuedCertificate { try ownCertificate(Bootstrap.masterName) }
 
     private func ownCertificate(_ name: String, organizations: [String] = []) throws(PKIError) -> IssuedCertificate {
@@ -90,7 +92,7 @@ package struct ClusterIdentity: Sendable {
                 commonName: Bootstrap.frontProxyName, usages: [.client], validitySeconds: Self.ownSeconds))
     }
 
-    /// The certificate of a master's store towards peers and clients.
+    /// The certificate with which a master's store authenticates to its peers and clients.
     package func peerCertificate(name: String, addresses: [String]) throws(PKIError) -> IssuedCertificate {
         try storeCA.issue(
             CertificateSpec(
@@ -113,7 +115,7 @@ package struct ClusterIdentity: Sendable {
         try clusterCA.issueRSA(CertificateSpec(commonName: name, organizations: [group], usages: [.client]))
     }
 
-    /// A node's certificate: its client certificate for the API, and the one of its kubelet's server.
+    /// A node's certificate, which serves both as its API client certificate and as its kubelet's serving certificate.
     package func nodeCertificate(name: String, addresses: [String]) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issue(
             CertificateSpec(

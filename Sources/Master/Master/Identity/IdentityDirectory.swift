@@ -15,7 +15,7 @@ struct IdentityDirectory {
     private var waiting: String { "\(path)/new" }
     private var last: String { "\(path)/\(ClusterIdentity.lastFile)" }
 
-    /// Creates the missing files. An existing `ca` is the operator's own CA.
+    /// Creates the missing files. An existing `ca.key` is the operator's own CA and is kept.
     func complete() throws(PKIError) {
         if PrivateFile.exists(last) { return }
         let held = lock()
@@ -52,7 +52,8 @@ struct IdentityDirectory {
         try PrivateFile.write(try ServiceAccountKey.make().pem, to: "\(waiting)/\(ClusterIdentity.lastFile)")
     }
 
-    /// Moves each key after its certificate. A key that is in its place already came from an operator meanwhile.
+    /// Moves the staged files into place, each certificate before its key. A CA whose key already exists was supplied
+    /// by the operator and is kept.
     private func settle() throws(PKIError) {
         for (name, _) in Self.authorities where !PrivateFile.exists("\(path)/\(name).key") {
             let certificate = "\(waiting)/\(name).crt"
@@ -63,7 +64,7 @@ struct IdentityDirectory {
             try PrivateFile.move(KeyFile.path(waiting), to: KeyFile.path(path))
         }
         try PrivateFile.move("\(waiting)/\(ClusterIdentity.lastFile)", to: last)
-        // The other files belong to no identity: parts of interrupted writes, and CAs that were not needed.
+        // Delete the leftovers, which are partial files from interrupted writes and CAs that were not needed.
         for name in Files.names(in: waiting) { try PrivateFile.remove("\(waiting)/\(name)") }
         rmdir(waiting)
     }

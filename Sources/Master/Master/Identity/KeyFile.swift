@@ -9,7 +9,7 @@ import Operations
 package enum KeyFile {
     package static func path(_ directory: String) -> String { "\(directory)/\(SealedIdentity.keyFile)" }
 
-    /// Makes the file, unless it is there.
+    /// Creates the file unless it exists.
     package static func make(in directory: String) throws(PKIError) {
         let path = path(directory)
         if !PrivateFile.exists(path) { try PrivateFile.write(text(), to: path) }

@@ -7,7 +7,7 @@ import Operations
 package struct KeyFiles: Sendable, Hashable {
     /// Public keys whose tokens are accepted.
     static let tokenKeys = "sa.pub"
-    /// See `CertificateAuthority.bridge`.
+    /// The cross-signed certificates that chain the cluster's CA to earlier CAs; see `CertificateAuthority.bridge`.
     static let bridges = "ca-bridge.crt"
     /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
@@ -59,7 +59,7 @@ package struct KeyFiles: Sendable, Hashable {
 
     // MARK: - What is there
 
-    /// Throws when files are missing or do not belong together.
+    /// Returns the rotation state of each cluster key. Throws if files are missing or do not match each other.
     package func facts() throws(PKIError) -> [ClusterKey: KeyFacts] {
         var facts: [ClusterKey: KeyFacts] = [:]
         for key in ClusterKey.allCases { facts[key] = try self.facts(key) }
@@ -80,7 +80,7 @@ package struct KeyFiles: Sendable, Hashable {
                 next = try ClientCertificate(pem: authority.ownPEM).fingerprintSHA256
             }
         }
-        // An interrupted step may have left a key that is not trusted, or already signs.
+        // Ignore a next key that an interrupted step left behind: one that already signs or is not trusted.
         if let found = next, found == signer || !trusted.contains(found) { next = nil }
         return KeyFacts(signer: signer, trusted: trusted, next: next)
     }
@@ -121,12 +121,12 @@ package struct KeyFiles: Sendable, Hashable {
         }
     }
 
-    /// An operator's own file may end without a line's end.
+    /// Adds a final newline if it is missing, as it may be in a file that an operator supplied.
     private static func lines(_ text: String) -> String { text.hasSuffix("\n") ? text : text + "\n" }
 
     // MARK: - The three steps
 
-    /// Makes a new key, which is trusted from now on. `now` names the new CA.
+    /// Step 1: creates a new key and adds it to the trusted keys. `now` becomes part of the new CA's name.
     package mutating func prepare(_ key: ClusterKey, now: Int64 = wallClockSeconds()) throws(PKIError) {
         guard key != .serviceAccounts else {
             let made = try ServiceAccountKey.make()
@@ -139,7 +139,7 @@ package struct KeyFiles: Sendable, Hashable {
         self["\(key.file).next.key"] = made.keyPEM
     }
 
-    /// The new key signs from now on.
+    /// Step 2: makes the new key the signing key. The old key stays trusted.
     package mutating func use(_ key: ClusterKey) throws(PKIError) {
         guard let pem = nextKey(key) else { return }
         if key != .serviceAccounts {
@@ -155,7 +155,7 @@ package struct KeyFiles: Sendable, Hashable {
         self["\(key.file).next.key"] = ""
     }
 
-    /// Removes all keys except the one that signs, so that only it is trusted.
+    /// Step 3: removes all keys except the signing key, so that only that key is trusted.
     package mutating func forgetOthers(_ key: ClusterKey) throws(PKIError) {
         self["\(key.file).next.key"] = ""
         if key == .serviceAccounts {
