@@ -28,7 +28,8 @@ package struct AddressChoice: Sendable {
         self.routesV6 = routesV6
     }
 
-    /// This machine's address in the family of `other`, or else in `family`; nil if no address is certainly reachable.
+    /// Chooses this machine's address for reaching `other`. If `other` is nil, chooses an address of `family`. Returns
+    /// nil if there is no clear choice.
     package func address(towards other: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
         let family = other?.family ?? family
         let usable = usable(family)
@@ -37,10 +38,13 @@ package struct AddressChoice: Sendable {
         return found?.address ?? (usable.count == 1 ? usable[0].address : nil)
     }
 
-    /// Chooses a node's address again after the machine's addresses have changed. `known` is the current address, which
-    /// was on `interface`. The node keeps it while the machine has it, unless only another address is in the network of
-    /// the master `other`. `isSure` says that the result is in that network or on the same interface, so the cluster
-    /// can probably reach it. nil if no address can reach other machines; addresses of local containers never count.
+    /// Chooses a node's address again after the machine's addresses have changed. `known` is the node's current
+    /// address, `interface` the interface that it was on, and `other` the address of a master.
+    ///
+    /// The node keeps `known` while the machine has it, unless only a different address is in the master's network.
+    /// Otherwise the choice is an address in the master's network, then one on `interface`, then one on the interface
+    /// of the default route. `isSure` is false in the last case, because the cluster may not reach that address.
+    /// Returns nil if there is no such address.
     package func next(
         after known: IPAddress?, on interface: String?, towards other: IPAddress?
     ) -> (address: IPAddress, isSure: Bool)? {
@@ -60,7 +64,7 @@ package struct AddressChoice: Sendable {
         family == .v4 ? defaultInterface : defaultInterfaceV6
     }
 
-    /// The interface of the IPv6 default route. The kernel keeps one that refuses packets at `lo`.
+    /// The interface of the IPv6 default route. The kernel's built-in reject route on `lo` is skipped.
     package var defaultInterfaceV6: String? {
         for line in routesV6.split(separator: "\n") {
             let cells: [Substring] = line.split(whereSeparator: { $0 == " " || $0 == "\t" })

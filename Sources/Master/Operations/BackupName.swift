@@ -9,7 +9,7 @@ package struct BackupName: Hashable, Sendable {
     /// `time` has the form 2026-01-31T13:00:00Z.
     package init(_ time: String) { file = "tern-\(time.filter { $0 != ":" && $0 != "-" }).tar.gz" }
 
-    /// When the newest of these backups was begun, in seconds since 1970.
+    /// The start time of the newest backup among these file names, in seconds since 1970.
     package static func newest(_ names: [String]) -> Double? {
         guard let name = surplus(names, keep: 0).last else { return nil }
         let digits = name.dropFirst("tern-".count).filter(\.isNumber).map(String.init)

@@ -2,7 +2,7 @@
 // with the primary one first. Messages match Kubernetes' where it has the same rule. No I/O.
 import API
 
-/// Ranges that no cluster can have.
+/// The error for invalid address ranges.
 package struct ClusterNetworkError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
 }
@@ -18,7 +18,8 @@ package struct ClusterNetwork: Hashable, Sendable {
     /// `--cluster-dns`, or the tenth address of the primary range; with two families it may name two.
     package let dnsAddresses: [String]
 
-    /// Prefix lengths of nodes' ranges: `any` is the older flag, for clusters of one family.
+    /// The prefix lengths of the nodes' pod CIDRs. `any` is `--node-cidr-mask-size`, which only single-stack clusters
+    /// may use.
     package struct NodePrefixes: Hashable, Sendable {
         package var any: Int?
         package var v4: Int?
@@ -50,13 +51,14 @@ package struct ClusterNetwork: Hashable, Sendable {
         self.dnsAddresses = found
     }
 
-    /// The Service `kubernetes` has addresses of one family, and its endpoints are the masters.
+    /// Throws unless the master's advertised address has the family of the primary Service range. The masters are the
+    /// endpoints of the `kubernetes` Service, which has only that family.
     package func check(advertised address: String) throws(ClusterNetworkError) {
         guard let family = IPAddress(address)?.family, family != services[0].family else { return }
         throw Self.error("service IP family \"\(services[0])\" must match public address family \"\(address)\"")
     }
 
-    /// Whether a machine of the cluster has IPv6 addresses.
+    /// Whether the cluster has an IPv6 pod CIDR.
     package var hasIPv6: Bool { pods.contains { $0.family == .v6 } }
 
     private static func error(_ text: String) -> ClusterNetworkError { ClusterNetworkError(description: text) }

@@ -3,7 +3,7 @@
 import API
 
 package struct ClusterSettings: Hashable, Sendable {
-    /// The path at which masters serve them to nodes and administrators.
+    /// The path at which masters serve these settings to nodes and administrators.
     package static let path = "/tern/settings"
     /// `host:port` of each master's API.
     package var masters: [String] = []
@@ -19,7 +19,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var nodePrefixV6 = "64"
     /// How packets travel between workers.
     package var overlay = "vxlan"
-    /// `true` or `false`, as for `proxy` and `seccompDefault`: these flags have no value.
+    /// Either `true` or `false`, like `proxy` and `seccompDefault`. On the command line these three are switches
+    /// without a value.
     package var networkPolicy = "true"
     package var proxy = "true"
     package var seccompDefault = "false"
@@ -30,7 +31,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var jwksURI = ""
     /// Whether pod tokens get an extended lifetime: `true` or `false`.
     package var extendsTokens = "true"
-    /// Each master may come to run the controller of load balancers.
+    /// The cloud provider. All masters need the same setting, because any of them may become the leader and run the
+    /// load balancer controller.
     package var cloudProvider = "none"
     package var loadBalancerAddresses = ""
 

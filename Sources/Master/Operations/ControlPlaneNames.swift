@@ -26,7 +26,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
 
     package init() {}
 
-    /// A name that an operator wrote wrongly into the object is left out.
+    /// Reads the ConfigMap. Invalid names are ignored, because an operator may have edited the object.
     package init(_ configMap: JSON) {
         let data = configMap["data"]?.stringMap ?? [:]
         do throws(ControlPlaneNameError) { try use(endpoint: data[Self.endpointMember] ?? "") } catch { endpoint = nil }
@@ -59,7 +59,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
         (endpoint, endpointHost) = ("\(host.bracketed):\(number)", host)
     }
 
-    /// Each text may have several names, with commas between them. Replaces the ones from before.
+    /// Replaces the additional names. Each text may contain several names, separated by commas.
     package mutating func use(further texts: [String]) throws(ControlPlaneNameError) {
         let names = Self.parts(texts)
         if let wrong = names.first(where: { !Self.isName($0, mayBeWildcard: true) }) {

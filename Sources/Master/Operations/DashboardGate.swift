@@ -7,7 +7,7 @@ import API
 package struct DashboardGate: Sendable {
     package enum Verdict: Sendable, Hashable {
         case forward
-        /// The request brings the key: the browser gets a cookie and goes on to the page.
+        /// The request has the correct key, so the browser gets the cookie and is sent on to the page.
         case enter
         case refused(status: Int, String)
     }
@@ -66,7 +66,8 @@ package struct DashboardGate: Sendable {
         return String(host.prefix { $0 != ":" }).lowercased()
     }
 
-    /// Whether the dashboard reads this path. None of its paths needs a percent sign.
+    /// Whether the dashboard needs to read this path. Paths with percent-encoding are rejected, because the dashboard
+    /// uses none.
     private static func isRead(_ path: String) -> Bool {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
         if path.contains("%") || parts.contains(".") || parts.contains("..") { return false }

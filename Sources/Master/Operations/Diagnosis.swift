@@ -9,7 +9,7 @@ package struct Finding: Hashable, Sendable {
     package var trouble: String?
     /// The remedy: a command wherever there is one.
     package var remedy: String?
-    /// An upgrade may continue in spite of the trouble.
+    /// Whether an upgrade may proceed despite this problem.
     package var allowsUpgrade = false
 
     package init(_ subject: String, _ trouble: String? = nil, remedy: String? = nil) {
@@ -28,7 +28,7 @@ package struct MasterFacts: Sendable {
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
-    /// The metrics reveal the cause and the remedy of most failed checks.
+    /// The difference between this master's clock and the local clock, if it was measured.
     package var clock: ClockDifference?
 
     package init(name: String, host: String, metrics: MetricsText? = nil, unready: String? = nil) {
@@ -46,11 +46,11 @@ package struct MasterFacts: Sendable {
     }
 }
 
-/// How an operator reaches the programs of a cluster.
+/// How the cluster's programs are run, which decides the commands that a remedy suggests.
 package enum ServicePlace: Sendable {
-    /// Services of systemd, each on a machine of its own.
+    /// As systemd services, each on its own machine.
     case machines
-    /// Hosts of the development cluster.
+    /// As hosts of the development cluster.
     case development
 
     /// The command that starts a program again.
@@ -64,7 +64,7 @@ package enum ServicePlace: Sendable {
 }
 
 package enum Diagnosis {
-    /// A master's own certificates are valid for 365 days from its start.
+    /// The uptime in days after which a master is reported as needing a restart to renew its certificates.
     static let masterDaysMax = 330.0
     static let authorityDaysMin = 180.0
     static let namesMax = 5
@@ -97,7 +97,7 @@ package enum Diagnosis {
         return findings
     }
 
-    /// The checks that fail in the answer of `/readyz`, without the others.
+    /// Extracts the failed checks from a `/readyz` response.
     package static func failing(_ answer: String) -> String {
         let lines = answer.split(whereSeparator: \.isNewline)
         let failed = lines.filter { $0.hasPrefix("[-]") }.map { String($0.dropFirst(3)) }
@@ -116,7 +116,8 @@ package enum Diagnosis {
             found.append(Finding(subject, clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)"))
         }
         let stored = store(subject, metrics)
-        // The figures name the cause of most failed checks, with its remedy.
+        // Report a failed readiness check only if the store's metrics show no problem, because their findings have a
+        // more specific cause and remedy.
         if let unready = master.unready, stored.isEmpty {
             found.append(Finding(subject, "it is not ready: \(failing(unready))", remedy: restart))
         }
@@ -165,7 +166,7 @@ package enum Diagnosis {
         return found
     }
 
-    /// The masters that a worker's settings name, and whether each answers it.
+    /// Returns the findings for the masters in a worker's settings, given whether each of them answers the worker.
     package static func mastersOfWorker(_ masters: [(name: String, answers: Bool)]) -> [Finding] {
         if !masters.contains(where: { $0.answers }) {
             let names = masters.map { $0.name }.joined(separator: ", ")

@@ -8,10 +8,10 @@ package struct JoinSecretError: Error, Sendable, Hashable, CustomStringConvertib
 
 package struct JoinSecrets: Sendable, Hashable {
     package var token: String?
-    /// Decrypts the cluster's identity, for a master.
+    /// The key with which a joining master decrypts the cluster's identity.
     package var identityKey: String?
 
-    /// `read` gives the first words of a file. Where both secrets come from one file, the token stands first.
+    /// `read` returns the first words of a file. If both secrets come from one file, the token is the first word.
     package init(
         token: String?, tokenFile: String?, identityKey: String?, identityKeyFile: String?,
         read: (_ file: String, _ words: Int) throws -> [String]

@@ -8,7 +8,7 @@ package enum ClusterKey: String, CaseIterable, Sendable {
     case frontProxy = "front-proxy"
     case serviceAccounts = "service-accounts"
 
-    /// The name of its files.
+    /// The base name of the key's files in the `pki` directory.
     package var file: String {
         switch self {
         case .cluster: "ca"
@@ -29,10 +29,11 @@ package struct KeyFacts: Hashable, Sendable {
         case signing
     }
 
+    /// The fingerprint of the key that signs.
     package var signer: String
-    /// All that are trusted, the signer among them, sorted.
+    /// The sorted fingerprints of all trusted keys, including the signer.
     package var trusted: [String]
-    /// The one that will sign.
+    /// The fingerprint of the new key that will sign after the next step; nil if none is prepared.
     package var next: String?
 
     package init(signer: String, trusted: [String], next: String? = nil) {

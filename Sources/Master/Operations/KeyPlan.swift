@@ -4,7 +4,7 @@ import API
 
 package struct KeyPlan: Sendable {
     package var key: ClusterKey
-    /// The key as the identity directory has it.
+    /// The key's state in the `pki` directory, which all masters and nodes must adopt.
     package var wanted: KeyFacts
 
     package init(_ key: ClusterKey, wanted: KeyFacts) { (self.key, self.wanted) = (key, wanted) }

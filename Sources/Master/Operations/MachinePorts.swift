@@ -3,7 +3,7 @@
 import API
 
 package struct MachinePorts: Hashable, Sendable {
-    /// The programs whose commands are known.
+    /// The firewalls for which commands can be suggested.
     package enum Firewall: Sendable { case ufw, firewalld }
 
     /// The ports in the notation of ufw and firewalld: `6443/tcp`.
@@ -28,7 +28,7 @@ package struct MachinePorts: Hashable, Sendable {
         return MachinePorts(ports.filter { !numbers.contains($0.prefix(while: \.isNumber)) })
     }
 
-    /// The command that opens the ports, also for the machine's next start; a sentence for an unknown firewall.
+    /// The command that opens the ports permanently. For an unknown firewall, the result is an instruction in words.
     package func opening(_ firewall: Firewall?) -> String {
         switch firewall {
         case .ufw: return ports.map { "ufw allow \($0)" }.joined(separator: "; ")
@@ -52,8 +52,8 @@ package struct MachinePorts: Hashable, Sendable {
         }
     }
 
-    /// A node reports to the masters, but a master does not reach it. `firewall`: the master's, as a guess at the
-    /// node's.
+    /// The finding for a ready node whose kubelet a master cannot reach. `firewall` is the master's firewall, on the
+    /// assumption that the node uses the same one.
     package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
         Finding(
             "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",

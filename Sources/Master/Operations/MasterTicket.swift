@@ -7,7 +7,8 @@ package enum MasterTicket {
     package static let secondsDefault: Int64 = 2 * 3600
     package static let member = "identity"
 
-    /// The reason why a token for masters may not have this lifetime, where 0 means for ever; nil if it may.
+    /// Returns the reason why a token for masters may not have this lifetime, or nil if it may. A lifetime of 0 means
+    /// no expiry.
     package static func problem(seconds: Int64) -> String? {
         seconds > 0
             ? nil

@@ -47,7 +47,8 @@ package struct PastObject: Hashable, Sendable {
         return object
     }
 
-    /// A restored account has a new uid, so that the old token is invalid. The controller writes a new one.
+    /// Removes the token from a service account token Secret, so that the controller writes a new one. The old token is
+    /// invalid, because a restored ServiceAccount has a new UID.
     private static func forgetToken(_ object: inout JSON) {
         guard object["type"]?.string == "kubernetes.io/service-account-token" else { return }
         object["data"] = nil

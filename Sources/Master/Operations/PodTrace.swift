@@ -11,7 +11,7 @@ package struct PodTrace: Sendable {
         package var seconds: Double?
         package var text: String
         package var isFailure = false
-        /// The time is known to the second only.
+        /// Whether the time has only one-second precision.
         package var isRounded = false
     }
 
@@ -19,7 +19,7 @@ package struct PodTrace: Sendable {
     package struct Sources: Sendable {
         package var pod: JSON
         package var events: [JSON] = []
-        /// The writes that the masters carried out, each with the member `master`.
+        /// The masters' records of their writes to the pod. Each record has a `master` field with the master's name.
         package var writes: [JSON] = []
         /// The kubelet's record.
         package var kubelet: JSON?
@@ -43,8 +43,10 @@ package struct PodTrace: Sendable {
         steps = Self.ordered(steps)
     }
 
-    /// Steps arrive in the order in which they happen, warnings last. A time that is known to the second only lies
-    /// anywhere in that second: such a step comes after the exact ones before it, and a warning after the whole second.
+    /// Sorts the steps by time. The input is in the order in which the steps happened, with the warnings last.
+    ///
+    /// A time with one-second precision may lie anywhere within its second. Such a step is therefore kept after the
+    /// steps that precede it in the input, and such a warning is placed at the end of its second.
     private static func ordered(_ steps: [Step]) -> [Step] {
         var latest = 0.0
         let placed = steps.enumerated().map { index, step -> (place: Double, index: Int, step: Step) in
@@ -129,7 +131,7 @@ package struct PodTrace: Sendable {
         }
     }
 
-    /// The latest warnings, each with its number.
+    /// Adds the latest warning events, each with its repeat count.
     private mutating func addWarnings(_ events: [JSON]) {
         let warnings = events.filter { $0["type"]?.string == "Warning" }.sorted {
             PodTrouble.time($0) < PodTrouble.time($1)
@@ -188,7 +190,8 @@ package struct PodTrace: Sendable {
         return tree
     }
 
-    /// A master's `tree` with a remedy that fits the cluster: masters do not know how its workers are started.
+    /// Adapts the remedy in a trace from a master to the development cluster. Masters always suggest systemd commands,
+    /// because they do not know how the workers are run.
     package static func adapted(_ tree: JSON, to place: ServicePlace) -> JSON {
         let node = tree["node"]?.string ?? ""
         guard place == .development, tree["remedy"]?.string == PodTrouble.restart(node) else { return tree }

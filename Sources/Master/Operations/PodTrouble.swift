@@ -3,9 +3,10 @@
 import API
 
 package struct PodTrouble: Sendable {
-    /// A pod may take this long for a step before it counts as stuck.
+    /// The time that a step may take before the pod counts as stuck.
     static let patienceSeconds = 15.0
-    /// The same for volumes and sandbox together, which may include a pull of the sandbox image.
+    /// The time that volumes and sandbox together may take. It is longer because it may include pulling the sandbox
+    /// image.
     private static let sandboxPatienceSeconds = 60.0
 
     private let pod: JSON
@@ -167,7 +168,7 @@ package struct PodTrouble: Sendable {
         return "deployment/\(name.prefix(upTo: name.lastIndex(of: "-") ?? name.endIndex))"
     }
 
-    /// A step before the containers that fails repeatedly: volumes, sandbox, network.
+    /// The finding for a pending pod whose volumes, sandbox or network have failed, based on its latest warning event.
     private var preparation: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let last = warnings.last else { return nil }
         let reason = last["reason"]?.string ?? ""
@@ -176,7 +177,7 @@ package struct PodTrouble: Sendable {
         return found("\(reason): \(message)", claims ? kubectl("get pvc,configmaps,secrets") : describe)
     }
 
-    /// The same steps, judged by the status alone: `tern doctor` reads no events of pods.
+    /// Like `preparation`, but based only on the pod's status, because `tern doctor` does not read pod events.
     private var missingSandbox: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let sandbox = condition("PodReadyToStartContainers"),
             sandbox["status"]?.string == "False", let text = sandbox["lastTransitionTime"]?.string,

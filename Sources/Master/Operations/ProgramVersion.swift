@@ -16,6 +16,6 @@ package struct ProgramVersion: Hashable, Comparable, Sendable, CustomStringConve
         a.numbers.lexicographicallyPrecedes(b.numbers)
     }
 
-    /// The version as Debian's packages have it.
+    /// The version in the form used by the Debian packages, without the leading `v`.
     package var package: String { String(description.dropFirst()) }
 }

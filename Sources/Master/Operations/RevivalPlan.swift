@@ -5,7 +5,8 @@ import API
 package struct RevivalPlan: Sendable {
     package struct Step: Hashable, Sendable {
         package var past: PastObject
-        /// References to owners that exist or are restored too; the latter by their former uids.
+        /// The references to owners that still exist or are also restored. Restored owners appear with their former
+        /// UIDs.
         package var owners: [JSON]
         package var note: String?
 
@@ -79,8 +80,8 @@ package struct RevivalPlan: Sendable {
         return lostOwners > 0 ? "without its owner, which is gone" : nil
     }
 
-    /// Puts owners before the objects that they own, and otherwise keeps the order. Objects that own each other in a
-    /// circle, which the API allows, are visited once.
+    /// Sorts the steps so that owners come before their dependents, and otherwise keeps the order. Ownership cycles,
+    /// which the API allows, are tolerated.
     private mutating func orderByOwners() {
         var place: [String: Int] = [:]
         for (index, step) in steps.enumerated() { place[step.past.tree.uid] = index }
@@ -88,7 +89,7 @@ package struct RevivalPlan: Sendable {
         var isSeen = [Bool](repeating: false, count: steps.count)
         for start in steps.indices {
             var open: [Int] = isSeen[start] ? [] : [start]
-            // An object is marked before its owners are visited, and gets its place after them.
+            // Do a depth-first search: mark an object before visiting its owners, and append it after them.
             while let index = open.last {
                 isSeen[index] = true
                 var next: Int?

@@ -2,7 +2,8 @@
 import API
 
 package enum SavedImages {
-    /// The program that unpacks an archive with these first bytes, and its package; nil if it is not packed.
+    /// Detects an archive's compression from its first bytes. Returns the command that decompresses it and the Debian
+    /// package (`source`) that provides the command, or nil if the archive is not compressed.
     package static func unpacker(_ begin: [UInt8]) -> (command: [String], source: String)? {
         let known: [(magic: [UInt8], command: [String], source: String)] = [
             ([0x1f, 0x8b], ["gzip", "-dc"], "gzip"), ([0x28, 0xb5, 0x2f, 0xfd], ["zstd", "-qdc"], "zstd"),
@@ -26,7 +27,7 @@ package enum SavedImages {
         }
     }
 
-    /// The name under which pods find an image, with registry and tag; nil if `name` is not a valid reference.
+    /// Returns the fully qualified name of an image, with registry and tag, or nil if `name` is not a valid reference.
     package static func full(_ name: String) -> String? {
         guard let known = ImageReference(name) else { return nil }
         let tag = known.effectiveTag

@@ -2,7 +2,7 @@
 // that `tern init` and `tern join` write; the operator's own lines are preserved. Both systemd and sh must be able to
 // read it. No I/O.
 
-/// A value that systemd or a shell would change.
+/// The error for a flag value that systemd or a shell would not read back unchanged.
 package struct ServiceFlagError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
 }
@@ -32,7 +32,8 @@ package struct ServiceFlags: Hashable, Sendable {
         while rest.last?.isEmpty == true { rest.removeLast() }
     }
 
-    /// The words of a variable in a unit's command line. systemd leaves out quotes inside of it, too.
+    /// Splits a variable's value into command-line arguments. Quotes within the value are removed, as systemd also
+    /// removes them.
     private static func words(_ value: String) -> [String] {
         value.filter { $0 != "\"" && $0 != "'" }.split { $0.isWhitespace }.map { String($0) }
     }
@@ -63,7 +64,8 @@ package struct ServiceFlags: Hashable, Sendable {
         }
     }
 
-    /// The operator's own flags, which the service reads behind the others. `--name=value` becomes two words.
+    /// The operator's own flags, which the service passes after the generated ones. `--name=value` is split into two
+    /// arguments.
     private var options: [String] {
         let settings = SettingsFile(rest.joined(separator: "\n"))
         return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "").flatMap { word in
@@ -71,7 +73,7 @@ package struct ServiceFlags: Hashable, Sendable {
         }
     }
 
-    /// Whether these words are among the written flags, one behind the other: a repeated command names them again.
+    /// Whether `flags` contains these arguments consecutively, as it does when the same command is run again.
     package func contains(_ words: [String]) -> Bool {
         words.isEmpty || flags.indices.contains { flags[$0...].starts(with: words) }
     }

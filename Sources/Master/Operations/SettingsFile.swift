@@ -5,7 +5,7 @@ struct SettingsFile: Hashable, Sendable {
     struct Assignment: Hashable, Sendable {
         var name: String
         var value: String
-        /// The assignment's lines in the file, as offsets of its bytes.
+        /// The byte range of the assignment's lines in the file.
         var place: Range<Int>
     }
 
@@ -27,7 +27,7 @@ struct SettingsFile: Hashable, Sendable {
         }
     }
 
-    /// The value that counts: the last one.
+    /// The value of a variable. If it is assigned several times, the last assignment wins.
     subscript(name: String) -> String? { assignments.last { $0.name == name }?.value }
 
     /// The lines of the file without the assignments of one name.
@@ -75,11 +75,11 @@ struct SettingsFile: Hashable, Sendable {
 
     private enum Part { case begin, plain, quoted(by: UInt8) }
 
-    /// Reads to the end of the value's last line, where the position stays. Quotes count at the value's begin and
-    /// behind other quotes only.
+    /// Reads a value and leaves `position` at the end of its last line. A quote is special only at the start of the
+    /// value or after another quoted part.
     private func readValue(_ position: inout Int) -> String {
         var value: [UInt8] = []
-        /// Blanks behind it belong to the value only if more follows.
+        /// The length of `value` without trailing unquoted blanks, which are dropped at the end.
         var kept = 0
         var part = Part.begin
         while position < bytes.count {
@@ -111,7 +111,8 @@ struct SettingsFile: Hashable, Sendable {
         return String(decoding: value[..<kept], as: UTF8.self)
     }
 
-    /// The meaning of a byte behind a backslash between double quotes.
+    /// Returns the bytes that a backslash escape within double quotes stands for. `position` is the byte after the
+    /// backslash.
     private func escapedInQuotes(_ position: Int) -> [UInt8] {
         guard position < bytes.count, bytes[position] != UInt8(ascii: "\n") else { return [] }
         let byte = bytes[position]

@@ -60,7 +60,7 @@ package struct UpgradePlan: Sendable {
     package var findings: [Finding] = []
     /// Seconds since the last backup; nil if there is none on this machine.
     package var backupAge: Double?
-    /// The command that makes one.
+    /// The command that creates a backup.
     package var backupCommand: String
 
     package init(
@@ -86,12 +86,14 @@ package struct UpgradePlan: Sendable {
     /// Members that last reported the target version and did not answer now.
     private var silent: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
 
-    /// A member that reports no commit cannot be running this binary, if this binary knows its commit.
+    /// Whether a member runs the target version and commit. For a member that could not be asked for its commit, the
+    /// version alone decides.
     private func runsTarget(_ member: MemberVersion) -> Bool {
         member.version == target && (member.isSilent || member.build?.shortCommit == targetBuild?.shortCommit)
     }
 
-    /// A later commit is newer only within one version, and only if both commits are known.
+    /// Whether a member runs a newer program than the target. Commit times are compared only if the versions are equal
+    /// and both commits are known.
     private func isNewer(_ member: MemberVersion) -> Bool {
         guard let version = member.version else { return false }
         guard version == target, let build = member.build, let targetBuild else { return version > target }
@@ -105,7 +107,7 @@ package struct UpgradePlan: Sendable {
         return members.filter { !runsTarget($0) }.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
     }
 
-    /// Each one must be solved before the next member is restarted.
+    /// The problems that must be solved before the next member is restarted.
     package var problems: [Finding] {
         var found = findings.filter { $0.trouble != nil && !$0.allowsUpgrade }
         for member in members {

@@ -2,19 +2,19 @@
 // a name wins. Referenced files and credential plugins are only named here; the caller reads or runs them.
 import API
 
-/// Kubeconfig files that do not lead to a cluster.
+/// The error for a kubeconfig from which no cluster can be determined.
 package struct UserContextError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
 }
 
 package struct UserContext: Sendable {
-    /// A text that is in the file itself, or in another one.
+    /// A value that is either embedded in the kubeconfig or stored in a separate file.
     package enum Source: Sendable, Hashable {
         case inline([UInt8])
         case file(String)
     }
 
-    /// A program that gives credentials (`users[].user.exec`).
+    /// A credential plugin (`users[].user.exec`).
     package struct Program: Sendable, Hashable {
         package var command: String
         package var arguments: [String]
@@ -57,7 +57,7 @@ package struct UserContext: Sendable {
         serverName = cluster["tls-server-name"]?.string
         skipsVerification = cluster["insecure-skip-tls-verify"]?.bool ?? false
         unread = Self.present(["proxy-url"], in: cluster)
-        // Without a user the server is asked without credentials.
+        // A context without a user connects without credentials.
         guard let name = context["user"]?.string, !name.isEmpty else { return }
         let (user, folder) = try entry("users", "user", name)
         unread += Self.present(["username", "password", "auth-provider", "as", "as-groups"], in: user)
@@ -88,7 +88,8 @@ package struct UserContext: Sendable {
         path.hasPrefix("/") ? path : "\(folder)/\(path)"
     }
 
-    /// A command with a slash counts from the file's folder, another one is searched on PATH.
+    /// Reads a credential plugin. A command that contains a slash is resolved against the kubeconfig's folder; any
+    /// other command is looked up in PATH.
     private static func program(_ exec: JSON, _ folder: String) -> Program? {
         guard let command = exec["command"]?.string, !command.isEmpty else { return nil }
         var variables: [String: String] = [:]
