@@ -20,7 +20,7 @@ package struct AccessControl: Sendable {
         _ credentials: Credentials, reader: any ObjectReader
     ) throws(StatusError) -> Identification {
         var owner = try authenticator.identify(credentials, reader: reader)
-        // With a front proxy, the user comes from the headers and not from the certificate.
+        // Take the user's UID from the certificate, unless a front proxy supplies the user in headers.
         if let shown = credentials.certificate, !shown.userIDs.isEmpty, credentials.proxy == nil {
             guard shown.userIDs.count == 1, !shown.userIDs[0].isEmpty else { throw Status.unauthorized() }
             owner.user.uid = shown.userIDs[0]
@@ -49,7 +49,7 @@ package struct AccessControl: Sendable {
 }
 
 extension AccessControl {
-    /// Runs `body`, which makes authorization checks, and repeats it until all webhook responses that it needs are
+    /// Runs `work`, which makes authorization checks, and repeats it until all webhook responses that it needs are
     /// available.
     package func consulted<Value: Sendable>(
         by consultation: AccessConsultation, _ work: () throws(StatusError) -> Value

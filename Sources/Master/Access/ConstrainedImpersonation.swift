@@ -9,21 +9,21 @@ enum ImpersonationMode: String {
     case associatedNode = "associated-node"
     case arbitraryNode = "arbitrary-node"
     case serviceAccount = "serviceaccount"
-    /// Everybody else.
+    /// Any user that is neither a node nor a service account.
     case userInfo = "user-info"
 
     private static let nodePrefix = "system:node:"
     private static let nodeExtra = "authentication.kubernetes.io/node-name"
 
-    /// The name of a Node in a user's name.
+    /// The node name in a user name `system:node:<name>`; nil for other users.
     static func node(_ user: String) -> String? {
         guard user.hasPrefix(nodePrefix) else { return nil }
         let name = String(user.dropFirst(nodePrefix.count))
         return Names.dnsSubdomain(name).isEmpty ? name : nil
     }
 
-    /// The modes in which a caller may try to become `wanted`. Nodes and service accounts have fixed groups: a caller
-    /// who asks for others needs the older verb `impersonate`.
+    /// The modes in which the caller may try to impersonate `wanted`. Nodes and service accounts have fixed groups, so
+    /// adding groups, a UID or extra fields to them requires the legacy verb `impersonate`.
     static func all(for wanted: UserInfo, caller: UserInfo) -> [ImpersonationMode] {
         let hasOnlyName = wanted.uid.isEmpty && wanted.groups.isEmpty && wanted.extra.isEmpty
         if let node = node(wanted.name) {
@@ -59,7 +59,7 @@ struct ConstrainedImpersonation {
         self.caller = caller
     }
 
-    /// The user that the request continues as, with its groups.
+    /// Checks that the caller may impersonate `wanted` for this request, and returns the resulting user.
     func user(_ wanted: UserInfo, for request: RequestAttributes) throws(StatusError) -> UserInfo {
         var asked = request
         asked.user = caller
@@ -120,7 +120,7 @@ struct ConstrainedImpersonation {
     }
 }
 
-/// Single rights.
+/// Checking single permissions.
 extension ConstrainedImpersonation {
     private func about(
         _ resource: String, _ name: String, subresource: String = "", namespace: String = ""

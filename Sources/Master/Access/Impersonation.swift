@@ -1,5 +1,6 @@
-// Impersonation by `Impersonate-*` headers. The request continues as another user if the caller may impersonate it for
-// this request (`ConstrainedImpersonation`), or for all, by the verb `impersonate` on each part of it.
+// Impersonation through the `Impersonate-*` headers. The request continues as another user if the caller has either
+// constrained permissions for this request (`ConstrainedImpersonation`), or the legacy verb `impersonate` for the user
+// name and for each requested group, UID and extra field.
 import API
 import Objects
 
@@ -8,8 +9,8 @@ package struct Impersonation: Sendable {
     private static let group = "authentication.k8s.io"
     private static let extraPrefix = "impersonate-extra-"
 
-    /// The user that the caller impersonates, if it may. `request` is the action to perform as that user; without it,
-    /// only the older verb `impersonate` counts.
+    /// Returns the impersonated user, or `caller` if there are no headers. Throws if the caller lacks permission.
+    /// `request` is the action to perform as that user; without it, only the legacy verb `impersonate` is checked.
     func user(
         _ caller: UserInfo, _ headers: [(name: String, value: String)], for request: RequestAttributes? = nil,
         reader: any ObjectReader
@@ -84,6 +85,7 @@ package struct Impersonation: Sendable {
         return (String(parts[2]), String(parts[3]))
     }
 
+    /// Adds the groups that the user has implicitly, such as `system:authenticated`.
     private func completed(_ user: UserInfo) -> UserInfo {
         var user = user
         if user.name == "system:anonymous" {

@@ -4,7 +4,7 @@ import API
 import NetPKI
 import Objects
 
-/// The requests without credentials that this server answers.
+/// The paths that may be requested without credentials.
 package enum AnonymousAccess: Sendable, Equatable {
     case everywhere
     case nowhere

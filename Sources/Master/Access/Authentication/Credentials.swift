@@ -44,7 +44,7 @@ package struct Credentials: Sendable, Hashable {
     }
 }
 
-/// A certificate of the front proxies' CA, with the headers of its request.
+/// The common name in a front proxy's client certificate, and the headers of its request.
 package struct FrontProxy: Sendable, Hashable {
     package struct Header: Sendable, Hashable {
         package var name: String
@@ -65,7 +65,7 @@ package struct FrontProxy: Sendable, Hashable {
 
 /// The user to whom credentials belong.
 package struct Identification: Sendable, Hashable {
-    /// A Secret with a token for its service account.
+    /// Identifies a service account token Secret.
     package struct Secret: Sendable, Hashable {
         package var namespace: String
         package var name: String

@@ -21,8 +21,8 @@ package struct TokenIssuer: Sendable {
     package let extendsTokens: Bool
     private let verified = VerifiedTokens()
 
-    /// The lifetime that kubelets request. As in Kubernetes, such tokens are valid for a year unless the operator wants
-    /// it otherwise, and their use causes a warning after this time.
+    /// The token lifetime that kubelets request. As in Kubernetes, such a token is really valid for a year if
+    /// `extendsTokens` is set, and using it after this time causes a warning.
     package static let kubeletSeconds: Int64 = 3607
     package static let extendedSeconds: Int64 = 365 * 24 * 3600
     static let leewaySeconds: Double = 60

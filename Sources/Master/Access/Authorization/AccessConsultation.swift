@@ -5,10 +5,10 @@ import API
 import Objects
 import Synchronization
 
-/// A question to one webhook.
+/// A query to one authorization webhook.
 struct AccessQuestion: Hashable {
     let webhook: AuthorizationWebhook
-    /// The specification of a SubjectAccessReview.
+    /// The `spec` of the SubjectAccessReview.
     let review: JSON
 
     static func == (left: AccessQuestion, right: AccessQuestion) -> Bool {
@@ -25,7 +25,8 @@ struct AccessQuestion: Hashable {
 package final class AccessConsultation: Sendable {
     @TaskLocal static var current: AccessConsultation?
 
-    /// The limits for all questions of one piece of work. Beyond them it stays refused.
+    /// The limits on the rounds of queries, and on their total time, for one request. Beyond them the request stays
+    /// denied.
     private static let roundsMax = 1000
     private static let timeMax = Duration.seconds(34)
 
@@ -39,7 +40,7 @@ package final class AccessConsultation: Sendable {
 
     package init() {}
 
-    /// Does work whose questions are recorded here.
+    /// Runs `work` with this consultation as the task-local `current`, so that its queries are recorded here.
     func during<Value>(_ work: () -> Value) -> Value { Self.$current.withValue(self, operation: work) }
 
     /// The webhook's known decision. If there is none yet, records the question and returns nil.

@@ -33,7 +33,7 @@ enum AccessReviewText {
         return spec
     }
 
-    /// The object to post. Empty members are left out, as upstream's client does.
+    /// Builds the SubjectAccessReview to send. Empty fields are omitted, as by Kubernetes' client.
     static func object(_ specification: JSON, version: String) -> JSON {
         var spec = specification.withoutEmpty ?? [:]
         if version == "v1beta1" {

@@ -25,5 +25,6 @@ struct AuthorizationMetrics: Sendable {
         durations.observe(seconds, [webhook, result])
     }
 
+    /// Records a webhook failure after which the next authorizer decided (fail-open).
     func passOver(_ webhook: String, _ result: String) { passed.add(1, [webhook, result]) }
 }

@@ -1,5 +1,5 @@
-// The authorizers of a master, in their order, as `--authorization-config` or the older flags name them. The file has
-// the format of kube-apiserver's `AuthorizationConfiguration`. Pure: kubeconfigs are only named here.
+// A master's ordered list of authorizers, from `--authorization-config` or `--authorization-mode`. The file has the
+// format of kube-apiserver's `AuthorizationConfiguration`. No I/O: the webhooks' kubeconfigs are not read here.
 import API
 import CEL
 import Objects
@@ -16,12 +16,12 @@ package struct AuthorizationSettings: Sendable {
     /// Whether the order comes from a file, which may change while the master runs.
     package private(set) var isFromFile = false
 
-    /// The default order of authorizers.
+    /// Creates the default list: Node, then RBAC.
     package init() {}
 
     package typealias Problem = SettingsProblem
 
-    /// The authorizers that call others.
+    /// The webhook authorizers.
     package var webhooks: [WebhookAuthorizerRules] {
         steps.compactMap { if case .webhook(let rules) = $0 { rules } else { nil } }
     }
@@ -39,9 +39,10 @@ package struct AuthorizationSettings: Sendable {
     private static let names = ["ABAC", "AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"]
 }
 
-/// The older flags.
+/// Settings from `--authorization-mode` and the related flags.
 extension AuthorizationSettings {
-    /// Parses `--authorization-mode`. `webhook` has the rules of the mode `Webhook`, or is nil without its file.
+    /// Parses `--authorization-mode`. `webhook` holds the settings for the mode `Webhook`; it is nil if no webhook
+    /// kubeconfig was given.
     package init(modes: [String], webhook: WebhookAuthorizerRules?) throws(Problem) {
         if modes.isEmpty { throw Problem("at least one authorization-mode must be passed") }
         steps = []
@@ -65,7 +66,7 @@ extension AuthorizationSettings {
     }
 }
 
-/// The file.
+/// Settings from the file of `--authorization-config`.
 extension AuthorizationSettings {
     private static let stepsMax = 64
 

@@ -79,10 +79,11 @@ package final class AuthorizationWebhook: Sendable {
     }
 }
 
-/// Asking.
+/// Calling the webhook.
 extension AuthorizationWebhook {
     private struct Failure: Error {
         var text: String
+        /// Whether the failure may be temporary, so that the call is retried.
         var mayPass = false
         var result = "error"
     }

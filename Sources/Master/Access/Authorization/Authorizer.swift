@@ -1,6 +1,6 @@
-// Authorizes requests. By default it checks `system:masters`, then the Node authorizer, then RBAC; `AuthorizerChain`
-// holds a configured order instead. The first authorizer that allows the request decides. If none does, their reasons
-// go into the error.
+// Authorizes requests. Members of `system:masters` are always allowed. Other requests go to the Node authorizer and
+// then to RBAC, or to the authorizers in `chain` if those are configured. The first authorizer that allows or denies
+// the request decides. If none does, their reasons go into the error.
 import API
 import Objects
 

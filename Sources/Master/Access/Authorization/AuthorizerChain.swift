@@ -38,7 +38,8 @@ package final class AuthorizerChain: Sendable {
             case .everybody: return .everybody
             case .nobody: return .nobody
             case .webhook(let rules):
-                // A kubeconfig without a server was refused before.
+                // This cannot happen, because the kubeconfigs were validated when they were loaded. Allow nothing if it
+                // does.
                 guard let server = servers[rules.kubeconfig] else { return .nobody }
                 return .webhook(AuthorizationWebhook(rules, server, metrics, group: group, logger: logger))
             }
@@ -85,7 +86,7 @@ extension Authorizer {
         }
     }
 
-    /// The rights of a user in a namespace, as far as rules can say it.
+    /// Lists a user's permissions in a namespace, with an error for each authorizer that cannot list its rules.
     package func rules(
         for user: UserInfo, namespace: String, reader: any ObjectReader
     ) -> (rules: [PolicyRule], errors: [String]) {

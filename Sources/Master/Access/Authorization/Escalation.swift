@@ -99,6 +99,7 @@ package struct Escalation: Sendable {
         return (PolicyRule.missing(wanted, owned: owned), errors)
     }
 
+    /// Throws Forbidden unless the author of the write already holds all the `wanted` permissions.
     private func hold(_ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let user = write.attributes.user
         let lacking = missing(wanted, write, reader)

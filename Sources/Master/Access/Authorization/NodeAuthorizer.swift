@@ -51,7 +51,8 @@ package struct NodeAuthorizer: Sendable {
 
     private func refuse(_ reason: String) -> AuthorizationDecision { AuthorizationDecision(.noOpinion, reason: reason) }
 
-    /// The value that a request's field selector demands, read as the list itself reads it.
+    /// The value that the request's field selector requires for `field`, if any. The selector is parsed exactly as the
+    /// list request will parse it.
     private static func field(_ field: String, _ request: RequestAttributes) -> String? {
         if request.fieldSelector.isEmpty { return nil }
         do { return try FieldSelector(request.fieldSelector, for: nil).required(field) } catch { return nil }
@@ -144,7 +145,8 @@ extension NodeAuthorizer {
         return pod.uid == owner["uid"]?.string && pod["spec", "nodeName"]?.string == node
     }
 
-    /// A CSI driver gets the secrets that a PersistentVolume names from the kubelet which mounts the volume.
+    /// Whether the requested Secret is a CSI Secret of a PersistentVolume that a pod on the node uses. The kubelet
+    /// passes such Secrets to the driver.
     private func isOfVolume(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
         uses(node, nil, reader).contains { use in
             use.references.claims.contains { claim in
@@ -164,7 +166,8 @@ extension NodeAuthorizer {
         }
     }
 
-    /// The references come from the index; without one all pods are searched.
+    /// The objects that the node's pods refer to. They come from the `PodIndex` or, while that is not ready, from a
+    /// scan of the pods.
     private func uses(_ node: String, _ namespace: String?, _ reader: any ObjectReader) -> [PodIndex.Use] {
         if let known = reader.uses(on: node) { return known }
         return reader.list(.pods, namespace: namespace).filter {
@@ -173,7 +176,7 @@ extension NodeAuthorizer {
     }
 }
 
-/// Objects that are the node's own.
+/// Objects that belong to the node itself.
 extension NodeAuthorizer {
     private func lease(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         guard ["get", "create", "update", "patch", "delete"].contains(request.verb) else {
@@ -199,7 +202,8 @@ extension NodeAuthorizer {
         return AuthorizationDecision(.allowed)
     }
 
-    /// A kubelet takes devices out of the API whose drivers have left its node.
+    /// Authorizes a node's access to its own ResourceSlices. A kubelet deletes the slices of drivers that have left its
+    /// node.
     private func ownSlices(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         let isOwn = Self.field("spec.nodeName", request) == node
         if isOwn && ["list", "watch", "deletecollection"].contains(request.verb) {

@@ -57,9 +57,9 @@ package struct PolicyRule: Sendable, Hashable {
     }
 }
 
-/// Rules against rules.
+/// Comparing rules with each other.
 extension PolicyRule {
-    /// The permissions in `wanted` that the `owned` rules do not give, one per rule, in the given order.
+    /// Returns the permissions in `wanted` that the `owned` rules do not grant, each as a rule of its own.
     static func missing(_ wanted: [PolicyRule], owned: [PolicyRule]) -> [PolicyRule] {
         wanted.flatMap(\.atoms).filter { atom in !owned.contains { $0.covers(atom) } }
     }
@@ -72,7 +72,7 @@ extension PolicyRule {
         return counts.reduce(1) { min($0, Self.atomsMax + 1) * min($1, Self.atomsMax + 1) } > Self.atomsMax
     }
 
-    /// The rule as single permissions.
+    /// The rule split into single permissions, each with one verb and one resource or URL.
     private var atoms: [PolicyRule] {
         if isHuge { return [self] }
         var atoms: [PolicyRule] = []

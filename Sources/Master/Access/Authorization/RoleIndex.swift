@@ -56,8 +56,8 @@ struct RoleIndex: Sendable {
         roles[binding.roleKind == "Role" ? "\(binding.namespace)/\(binding.roleName)" : "/\(binding.roleName)"]
     }
 
-    /// The bindings that hold for a user: those of the cluster, and those of the namespace when one is given; each
-    /// with its subject in words.
+    /// The bindings that apply to a user: ClusterRoleBindings, and the RoleBindings of `namespace` unless it is empty.
+    /// Each comes with a description of the subject that matched.
     func bindings(for user: UserInfo, namespace: String) -> [(binding: Binding, subject: String)] {
         var found: [Int: String] = [:]
         for key in ["u:\(user.name)"] + user.groups.map({ "g:\($0)" }) {
@@ -89,7 +89,7 @@ struct RoleIndex: Sendable {
     }
 }
 
-/// Keeps the index while nothing changed.
+/// Caches the `RoleIndex` until a role or binding changes.
 final class RoleIndexCache: Sendable {
     private struct State {
         var stamp: Int64?

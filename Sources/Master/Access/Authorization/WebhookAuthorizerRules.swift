@@ -16,7 +16,7 @@ package struct WebhookAuthorizerRules: Sendable {
     package var deniesOnFailure = false
     /// `v1` or `v1beta1` of authorization.k8s.io.
     package var version = "v1"
-    /// The kubeconfig that leads to the webhook.
+    /// The path of the webhook's kubeconfig.
     package var kubeconfig: String
     private var conditions: [CELProgram] = []
 
@@ -127,7 +127,7 @@ extension WebhookAuthorizerRules {
 
     enum Match: Equatable {
         case yes, no
-        /// No condition is false, and one has no result.
+        /// No condition is false, but at least one failed to evaluate.
         case failed(String)
     }
 

@@ -24,7 +24,7 @@ extension Bootstrap {
         if let present = found["spec", "cidrs"]?.elements, present.count == 1, ranges.elements.count == 2,
             present[0] == ranges[0]
         {
-            // The cluster has got a second address family.
+            // The cluster has become dual-stack, so add the second range.
             found["spec", "cidrs"] = ranges
             do { found = try await client.update(.serviceCIDRs, namespace: nil, name: found.name, found) } catch {
                 if error.isConflict { return }

@@ -1,6 +1,6 @@
-// Creates the objects that every cluster has from its first second: namespaces, default roles, priority classes, the
-// services `kubernetes` and `kube-dns`. Each function is given a client, may be repeated at any time and by several
-// masters at once, and writes only what is missing or outdated.
+// Creates the objects that every cluster has: namespaces, default roles, priority classes, and the Services
+// `kubernetes` and `kube-dns`. Every step is idempotent, may run on several masters at once, and writes only what is
+// missing or outdated.
 import API
 import Kinds
 
@@ -81,7 +81,7 @@ package struct Bootstrap: Sendable {
             ])
     }
 
-    /// Gives `kube-dns` its second address when the cluster has got a second family.
+    /// Adds the second address to `kube-dns` after the cluster has become dual-stack.
     private func widenDNS() async throws(StatusError) {
         let wanted = MasterService.dns(addresses: configuration.dnsAddresses)
         var found = try await client.get(.services, namespace: wanted.namespace, name: wanted.name)
@@ -93,8 +93,8 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    /// Default roles and bindings: missing ones are created, outdated ones get their missing rules and subjects, unless
-    /// an annotation forbids it.
+    /// Creates the missing default roles and bindings, and adds missing rules and subjects to existing ones. An object
+    /// whose `autoupdate` annotation is `false` is left alone.
     package func roles() async throws(StatusError) {
         let wanted = DefaultRoles.objects()
         for (kind, resource) in [
@@ -162,7 +162,7 @@ extension Bootstrap {
         }
     }
 
-    /// Creates an object; one that another master created first is fine.
+    /// Creates an object. It is not an error if the object already exists.
     func create(_ resource: GroupVersionResource, _ object: JSON) async throws(StatusError) {
         let namespace = object.namespace.isEmpty ? nil : object.namespace
         do { _ = try await client.create(resource, namespace: namespace, object) } catch {

@@ -1,10 +1,10 @@
-// The APIServices of the groups that the masters answer themselves, as `kubectl get apiservices` shows them. The
-// leading master maintains them. A label distinguishes them from APIServices of users. No I/O.
+// The APIServices for the API groups that the masters serve themselves, as `kubectl get apiservices` shows them. The
+// leading master maintains them. A label distinguishes them from APIServices that users created. No I/O.
 import API
 
 package enum LocalAPIServices {
     static let label = "kube-aggregator.kubernetes.io/automanaged"
-    /// The place of custom groups among all groups, and of their versions.
+    /// The `groupPriorityMinimum` and `versionPriority` of custom resources.
     package static let customPriority: (group: Int64, version: Int64) = (1000, 100)
 
     package enum Change: Hashable, Sendable {
@@ -34,7 +34,8 @@ package enum LocalAPIServices {
         }
     }
 
-    /// One for each version that is served. The group of APIServices itself has none, as in Kubernetes.
+    /// Builds one APIService for each served group and version. As in Kubernetes, `apiregistration.k8s.io` itself has
+    /// none.
     static func wanted(_ served: [ResourceSchema]) -> [JSON] {
         var seen: Set<String> = []
         var wanted: [JSON] = []
@@ -83,7 +84,7 @@ package enum LocalAPIServices {
 }
 
 extension Bootstrap {
-    /// Keeps an APIService for each version that the masters answer themselves.
+    /// Maintains an APIService for each group and version that the masters serve themselves.
     package func localAPIServices(_ served: [ResourceSchema]) async throws(StatusError) {
         let present = try await client.list(.apiServices, namespace: nil, ListOptions()).items
         for change in LocalAPIServices.changes(served, present: present) {
@@ -120,7 +121,7 @@ extension Bootstrap {
         try await apply(.configMaps, wanted) { $0["data"] }
     }
 
-    /// The subject of the certificate with which masters pass requests on.
+    /// The common name of the certificate with which masters forward requests to aggregated API servers.
     package static let frontProxyName = "front-proxy-client"
     /// The user name in the certificate with which masters ask each other for their status.
     package static let masterName = "system:tern-master"

@@ -2,7 +2,7 @@
 import API
 
 package enum RoleReconciliation {
-    /// The stored object with the missing parts added; nil when nothing is to be written.
+    /// Returns the stored object with the missing parts added, or nil if it needs no update.
     package static func merged(_ present: JSON, _ wanted: JSON) -> JSON? {
         if present.annotations[DefaultRoles.autoupdate] == "false" { return nil }
         var object = present

@@ -1,6 +1,6 @@
 // The proxy for a master's calls to servers outside the cluster: OpenID Connect issuers and webhooks with a URL.
-// `HTTPS_PROXY` and `NO_PROXY` mean what they mean to kube-apiserver (golang.org/x/net/http/httpproxy). Calls to
-// masters, kubelets and Services never pass here. No text of this file may show the proxy's password. Pure.
+// `HTTPS_PROXY` and `NO_PROXY` work as in kube-apiserver (golang.org/x/net/http/httpproxy). Calls to masters, kubelets
+// and Services never use the proxy. No message may contain the proxy's password. No I/O.
 import API
 import NetHTTP
 
@@ -11,7 +11,7 @@ package struct OutboundProxy: Sendable {
     /// Why `HTTPS_PROXY` is not used although it is set.
     package private(set) var problem: String?
 
-    /// All calls are direct.
+    /// Creates the settings without a proxy.
     package init() {}
 
     /// `variable` gives the value of an environment variable.
@@ -25,7 +25,7 @@ package struct OutboundProxy: Sendable {
         exceptions = (value("NO_PROXY") ?? "").lowercased().split { $0 == "," || $0.isWhitespace }.map(String.init)
     }
 
-    /// The endpoint with its way through the proxy; unchanged if it is called directly.
+    /// Returns the endpoint routed through the proxy, or unchanged if it is to be called directly.
     package func route(_ endpoint: HTTPEndpoint) -> HTTPEndpoint {
         let host = endpoint.host.lowercased()
         guard let relay, endpoint.isSecure, host != "localhost", IPAddress(host)?.isLoopback != true,

@@ -77,7 +77,7 @@ struct ClaimRules: Sendable {
         return name
     }
 
-    /// The user with all fields of upstream's type, also empty ones.
+    /// The user as CEL expressions see it. All fields of Kubernetes' type are present, even if they are empty.
     private static func tree(_ user: UserInfo) -> JSON {
         var tree = user.tree
         for (member, empty) in [("uid", JSON.string("")), ("groups", .array([])), ("extra", [:])]

@@ -39,7 +39,7 @@ package struct CompactToken: Sendable {
 
     var issuer: String {
         let issuer = claims[text: "iss"]
-        // Tokens of Google contain either form of the issuer.
+        // Google's tokens may omit the scheme from the issuer.
         return issuer == "accounts.google.com" ? "https://accounts.google.com" : issuer
     }
 
@@ -53,7 +53,7 @@ package struct WebKey: Sendable {
     private let algorithm: String
     private let key: VerificationKey
 
-    /// Further keys of a set are ignored.
+    /// The maximum number of keys that are read from a key set. Further keys are ignored.
     static let keysMax = 100
 
     /// The usable keys of a set.

@@ -15,7 +15,7 @@ package struct IssuerRules: Sendable {
     let algorithms: Set<SignatureAlgorithm>
     let claims: ClaimRules
 
-    /// Identifies the issuer when the settings are read again.
+    /// The issuer's entry as it was written. When the settings are reloaded, an issuer with an equal entry is kept.
     let source: JSON
 
     /// Parses one issuer's entry. If it has errors, adds them to `issues` and returns nil.
@@ -205,7 +205,8 @@ extension ClaimRules {
         }
     }
 
-    /// Demands a check of `email_verified`. Otherwise users could choose their names by unverified addresses.
+    /// Requires a check of `email_verified` if the username expression uses `email`. Otherwise users could choose their
+    /// names through unverified addresses.
     private func checkEmail(at path: FieldPath, _ issues: inout Issues) {
         guard case .expression(let name) = username, Self.fields(name).contains("email") else { return }
         let others = [name] + extra.map(\.value) + claimChecks.map(\.expression)

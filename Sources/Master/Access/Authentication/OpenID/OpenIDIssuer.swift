@@ -29,9 +29,9 @@ final class OpenIDIssuer: Sendable {
     static let waitersMax = 256
     /// The shortest time between two fetches in seconds, after a success and after a failure.
     static let pauses = (success: 1.0, failure: 10.0)
-    /// Older keys are fetched again while they are in use, so that a withdrawn key becomes invalid.
+    /// The age in seconds at which keys that are in use are fetched again, so that a withdrawn key becomes invalid.
     static let ageMax = 3600.0
-    /// The tolerance for tokens that are not valid yet, since clocks differ.
+    /// The clock skew that is tolerated for a token's `nbf` (not before) time.
     static let leewaySeconds = 300.0
 
     let rules: IssuerRules
@@ -76,7 +76,8 @@ final class OpenIDIssuer: Sendable {
         }
     }
 
-    /// Fetches the keys, if that may help. Calls `done` once, after the fetch or at once.
+    /// Fetches the keys, unless the last attempt was too recent. Calls `done` once: after the fetch, or at once if
+    /// there is none to wait for.
     func refresh(_ done: @escaping @Sendable () -> Void) {
         let now = MonotonicTime.seconds()
         let (waits, fetches) = state.withLock { state -> (Bool, Bool) in
@@ -95,7 +96,7 @@ final class OpenIDIssuer: Sendable {
         if fetches { fetch() }
     }
 
-    /// Fetches old keys again; no request waits for them.
+    /// Refetches the keys in the background if they are older than `ageMax`.
     func refreshIfOld() {
         let age = MonotonicTime.seconds() - state.withLock { $0.triedAt }
         if age > Self.ageMax { refresh {} }

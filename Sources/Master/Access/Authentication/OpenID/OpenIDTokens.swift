@@ -33,7 +33,8 @@ package final class OpenIDTokens: Sendable {
         replace(issuers)
     }
 
-    /// Issuers whose settings stay the same keep their keys. The keys of new ones are fetched at once.
+    /// Replaces the issuers. An issuer with unchanged settings keeps its keys, and the keys of a new issuer are fetched
+    /// at once.
     package func replace(_ rules: [IssuerRules]) {
         let old = state.withLock { $0.issuers }
         let issuers = rules.map { rules in
