@@ -11,7 +11,7 @@ package struct AdmissionChain: Sendable {
 
     package init(plugins: [any AdmissionPlugin]) { self.plugins = plugins }
 
-    /// The plugins of a master. `choice`: those that its operator has switched on or off.
+    /// Builds a master's chain. `choice` holds the plugins that the operator has enabled or disabled.
     package init(
         authorizer: Authorizer, notReadyTolerationSeconds: Int64 = 300, unreachableTolerationSeconds: Int64 = 300,
         podSecurity: PodSecurityConfiguration = .init(), podSecurityMetrics: PodSecurityMetrics? = nil,
@@ -56,6 +56,7 @@ package struct AdmissionChain: Sendable {
         plugins.flatMap { $0.warnings(write, reader: reader) }
     }
 
+    /// The storage key of a missing ServiceAccount that the write should briefly wait for, if any.
     package func awaited(_ write: WriteRequest, reader: any ObjectReader) -> Key? {
         ServiceAccountAdmission.awaited(write, reader: reader)
     }

@@ -1,5 +1,5 @@
-// All webhooks and admission policies of the cluster, compiled, at one revision. For each kind of request the registry
-// remembers which of them can match: a request that concerns none costs one look-up.
+// All admission webhooks and policies of the cluster at one revision, in compiled form. The registry caches which of
+// them can match each `RequestShape`, so a request that matches none costs only one lookup.
 import API
 import KVCore
 import KVReplica
@@ -138,7 +138,7 @@ package final class LiveAdmissionRegistry: Sendable {
 
     package init() {}
 
-    /// The registry of the view's revision or of a later one.
+    /// Returns a registry that is at least as new as the view.
     package func current(_ view: KVView, _ schema: SchemaTable) -> AdmissionRegistry {
         let changed = changes.stamp
         return registry.withLock { registry in

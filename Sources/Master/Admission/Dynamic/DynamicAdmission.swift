@@ -1,5 +1,5 @@
 // Runs the admission webhooks and policies of one request. It does no I/O: it stops at the first webhook whose response
-// is missing, and is created again for the next planning round (see `Consultation`).
+// is missing, and runs again from the start once that response has arrived (see `Consultation`).
 import API
 import Kinds
 
@@ -15,8 +15,8 @@ package struct DynamicAdmission: Sendable {
         self.context = context
     }
 
-    /// Runs the policies, then the webhooks. Returns whether any has changed the object. `isAgain`: the second run
-    /// after such a change, only for policies and webhooks with `reinvocationPolicy: IfNeeded`.
+    /// Runs the mutating policies and then the mutating webhooks, and returns whether the object changed. `isAgain`
+    /// marks the second pass after such a change, which runs only those with `reinvocationPolicy: IfNeeded`.
     package mutating func mutate(_ subject: inout AdmissionSubject, isAgain: Bool = false) throws(StatusError) -> Bool {
         let before = subject.object
         if !choice.mutatingPolicies.isEmpty {
@@ -42,10 +42,11 @@ package struct DynamicAdmission: Sendable {
 
 /// Decides which mutating webhooks or policies run a second time.
 private struct Reinvocation: Sendable {
-    /// The object after the last of them.
+    /// The object as the last webhook or policy of the previous pass left it.
     var output: JSON?
     /// The webhooks or policies that run again if another one changes the object.
     private var candidates: Set<String> = []
+    /// The webhooks or policies that run in the second pass.
     private var due: Set<String> = []
 
     mutating func begin(_ object: JSON, isAgain: Bool) {
@@ -119,7 +120,8 @@ extension DynamicAdmission {
         var id: String { "\(policy.head.name)/\(binding.name)/\(params?.namespace ?? "")/\(params?.name ?? "")" }
     }
 
-    /// All policies are matched before the first of them changes the object.
+    /// Lists the matching combinations of policy, binding and parameters. Matching is finished before any policy
+    /// changes the object.
     private func invocations(_ subject: AdmissionSubject, _ errors: inout PolicyErrors) -> [Invocation] {
         var found: [Invocation] = []
         for policy in choice.mutatingPolicies {
@@ -162,7 +164,8 @@ extension DynamicAdmission {
 
 // Validating admission.
 extension DynamicAdmission {
-    /// All missing answers are requested at the same time.
+    /// Runs the validating webhooks. All missing responses are requested in one round, so that the calls are
+    /// concurrent.
     private mutating func validateByWebhooks(_ subject: AdmissionSubject) throws(StatusError) {
         var answers: [(webhook: Webhook, answer: Result<WebhookVerdict, WebhookFailure>)] = []
         var isComplete = true

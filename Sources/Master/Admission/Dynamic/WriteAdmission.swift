@@ -25,7 +25,8 @@ package struct WriteAdmission {
     /// The audit annotations so far.
     package var annotations: [(key: String, value: String)] { dynamic?.notes.annotations ?? [] }
 
-    /// Returns whether webhooks or policies have changed the object. Its kind must then prepare it again.
+    /// Runs mutating admission. Returns whether webhooks or policies changed the object, in which case the kind's
+    /// preparation step must run again.
     package mutating func admit(_ write: inout WriteRequest) throws(StatusError) -> Bool {
         try plugins.admit(&write, reader: reader)
         guard dynamic != nil, try mutate(&write, isAgain: false) else { return false }
@@ -90,7 +91,7 @@ extension WriteAdmission {
         write.attributes.subresource == "scale" && write.operation == .update
     }
 
-    /// Takes over the object from admission, except for the fields that the server sets.
+    /// Copies the mutated object into the write, but keeps the fields that the server sets.
     private func take(_ subject: AdmissionSubject, into write: inout WriteRequest) throws(StatusError) {
         if isScale(write) {
             let replicas = subject.object["spec", "replicas"]?.int ?? 0

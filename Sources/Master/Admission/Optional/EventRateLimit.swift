@@ -67,7 +67,8 @@ package struct EventAllowances: Sendable {
 
     package var count: Int { all.count }
 
-    /// Whether another Event may come; the same `request` counts once.
+    /// Takes a token from the bucket `key`, and returns false if none is left. A repeated `request` is not charged
+    /// again.
     package mutating func take(_ key: String, request: String, now: Double) -> Bool {
         var allowance = all[key] ?? Allowance(left: limit.burst, at: now)
         if allowance.last == request { return true }

@@ -42,7 +42,7 @@ package struct AlwaysPullImages: AdmissionPlugin {
         if let issue = issues.list.first { throw write.forbidden("\(issue.field): \(issue.message)") }
     }
 
-    /// An update without a new image changes nothing that is pulled.
+    /// Whether the plugin applies: to a new pod, or to an update that adds an image.
     private static func applies(_ write: WriteRequest) -> Bool {
         guard write.isCore("pods"), write.operation == .create || write.operation == .update else { return false }
         guard write.operation == .update else { return true }

@@ -25,7 +25,7 @@ struct CertificateAdmission: AdmissionPlugin {
         }
     }
 
-    /// A part of the status; an empty one counts as absent.
+    /// A field of the request's status, or null if it is absent or empty.
     private static func value(_ request: JSON?, _ member: String) -> JSON {
         let value = request?["status", member] ?? .null
         return value == [] || value == "" ? .null : value
@@ -45,7 +45,8 @@ struct CertificateAdmission: AdmissionPlugin {
         }
     }
 
-    /// The garbage collector may change owners and finalizers. Labels decide which pods get the bundle.
+    /// Requires the `attest` permission to write a signer's ClusterTrustBundle. An update that changes neither spec,
+    /// labels nor annotations is exempt, so that the garbage collector can change owners and finalizers.
     private func bundle(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let name = write.object["spec", "signerName"]?.string ?? ""
         let isSame = write.old.map { Self.bare($0) == Self.bare(write.object) } ?? false

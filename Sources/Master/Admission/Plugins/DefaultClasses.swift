@@ -20,7 +20,7 @@ enum DefaultClass {
 }
 
 struct DefaultStorageClass: AdmissionPlugin {
-    /// The second one is upstream's older name, which still counts.
+    /// The annotations that mark the default class. The beta name is deprecated but still honoured.
     private static let marks = ["storageclass.kubernetes.io", "storageclass.beta.kubernetes.io"].map {
         "\($0)/is-default-class"
     }

@@ -21,7 +21,8 @@ struct DeviceAdminAccess: AdmissionPlugin {
         throw Status.invalid(GroupVersionKind("resource.k8s.io", "v1", kind), write.objectName, issues.list)
     }
 
-    /// The path of the field in which the write first asks for admin access, if any. Specs never change.
+    /// The path of the first field in which the write newly asks for admin access, if any. The spec is checked only on
+    /// creation, because it is immutable.
     private static func place(_ write: WriteRequest) -> FieldPath? {
         if write.attributes.subresource == "status" {
             func results(_ object: JSON?) -> [JSON] {

@@ -73,7 +73,7 @@ struct DeviceStatusRights: AdmissionPlugin {
 
 /// Reading a status.
 extension DeviceStatusRights {
-    /// The drivers of devices whose report is new, changed or gone.
+    /// The drivers whose entries in `status.devices` were added, changed or removed.
     private static func changedDrivers(_ old: JSON, _ new: JSON) -> [String] {
         func reports(_ status: JSON) -> [[String]: JSON] {
             let all = status[list: "devices"].map { device in
@@ -86,7 +86,7 @@ extension DeviceStatusRights {
         return Set(changed.map { $0[0] }).sorted()
     }
 
-    /// The only node from which the devices can be used.
+    /// The node's name if the allocation is restricted to exactly one node, and otherwise nil.
     private static func node(of allocation: JSON) -> String? {
         let terms = allocation["nodeSelector"]?[list: "nodeSelectorTerms"] ?? []
         guard terms.count == 1, terms[0][list: "matchExpressions"].isEmpty, terms[0][list: "matchFields"].count == 1

@@ -1,7 +1,6 @@
-// Limits the Secrets that pods of a service account may use, when the account's annotation
-// `kubernetes.io/enforce-mountable-secrets` demands it: only those in its lists `secrets` and `imagePullSecrets`.
-// The places that are looked at, and the refusals, are upstream's: other sources (projected volumes, CSI drivers) are
-// not limited.
+// Limits the Secrets that a ServiceAccount's pods may use to those in its `secrets` and `imagePullSecrets`, if the
+// account has the annotation `kubernetes.io/enforce-mountable-secrets`. The checked fields and the messages are those
+// of Kubernetes, so projected volumes and CSI volumes are not restricted.
 import API
 import Kinds
 import Objects

@@ -1,6 +1,6 @@
 // The admission plugin NamespaceLifecycle. It rejects new objects in a namespace that is missing or terminating, and
-// protects four system namespaces from deletion. The write's transaction requires the Namespace to be unchanged, so the
-// check cannot race with a deletion.
+// protects three system namespaces from deletion. The write's transaction requires the Namespace to be unchanged, so
+// the check cannot race with a deletion.
 import API
 import Objects
 
@@ -16,7 +16,7 @@ struct NamespaceLifecycle: AdmissionPlugin {
             return
         }
         guard write.operation == .create, !request.namespace.isEmpty else { return }
-        // Reviews are answered and not kept.
+        // Allow access reviews, because they are not stored.
         if request.group == "authorization.k8s.io" && request.resource == "localsubjectaccessreviews" { return }
         guard let namespace = reader.get(.namespaces, namespace: nil, name: request.namespace) else {
             throw Status.notFound(.namespaces, request.namespace)

@@ -40,7 +40,7 @@ struct NodePodCertificates {
         _ = try object(.serviceAccounts, namespace, account, spec["serviceAccountUID"])
     }
 
-    /// The object, if it has the uid that the request names.
+    /// Reads an object. Throws if it does not exist or has a different UID from the one in the request.
     private func object(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String, _ uid: JSON?
     ) throws(StatusError) -> JSON {

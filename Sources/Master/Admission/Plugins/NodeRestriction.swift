@@ -37,7 +37,7 @@ package struct NodeRestriction: AdmissionPlugin {
         }
     }
 
-    /// The name in the path, or of the new object.
+    /// The object's name from the request path or, for a create, from the new object.
     private static func name(_ write: WriteRequest) -> String {
         write.attributes.name.isEmpty ? write.object.name : write.attributes.name
     }
@@ -125,7 +125,7 @@ package struct NodeRestriction: AdmissionPlugin {
         }
     }
 
-    /// A node asks for certificates in its own name only.
+    /// Allows a node to request kubelet certificates only for its own name.
     private func certificate(_ write: WriteRequest, _ node: String) throws(StatusError) {
         let signers = ["kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet"]
         guard write.operation == .create, signers.contains(write.object["spec", "signerName"]?.string ?? "") else {

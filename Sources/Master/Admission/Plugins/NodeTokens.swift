@@ -52,7 +52,8 @@ struct NodeTokens {
                 + "\(write.attributes.user.name) is not authorized to request tokens for this audience")
     }
 
-    /// A projected token names its audience; for a CSI volume its driver does.
+    /// Whether a volume requests a token for `audience`, either as a projected token or through its CSI driver's
+    /// `tokenRequests`.
     private func names(_ audience: String, _ volume: JSON, _ pod: JSON) -> Bool {
         for source in volume["projected", "sources"]?.elements ?? [] {
             if let token = source["serviceAccountToken"], !token.isNull, token["audience"]?.string ?? "" == audience {

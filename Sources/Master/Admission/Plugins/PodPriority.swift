@@ -41,7 +41,7 @@ struct PodPriority: AdmissionPlugin {
         write.object["spec", "preemptionPolicy"] = .string(policy)
     }
 
-    /// The class that marks itself as the default; of several the lowest.
+    /// The PriorityClass with `globalDefault`. If there are several, the one with the lowest value is used.
     private static func fallback(_ reader: any ObjectReader) -> JSON? {
         reader.list(.priorityClasses, namespace: nil).filter { $0["globalDefault"]?.bool == true }
             .min { ($0["value"]?.int ?? 0) < ($1["value"]?.int ?? 0) }

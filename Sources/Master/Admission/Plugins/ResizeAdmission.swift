@@ -30,7 +30,7 @@ struct ResizeAdmission: AdmissionPlugin {
         return refusal
     }
 
-    /// The amounts above those of the node, CPU in thousandths and memory in bytes.
+    /// Describes each request that exceeds the node's allocatable amount, with CPU in millicores and memory in bytes.
     private static func missing(_ spec: JSON, _ allocatable: JSON) -> [String] {
         let requests = PodResources.demand(spec, "requests")
         return ["cpu", "memory"].compactMap { name in

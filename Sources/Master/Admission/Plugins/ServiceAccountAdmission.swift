@@ -24,7 +24,8 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         }
     }
 
-    /// Webhooks and policies may have changed the pod since.
+    /// Checks the pod's ServiceAccount and mountable Secrets again, because webhooks and policies may have changed the
+    /// pod since `admit`.
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         let (attributes, pod) = (write.attributes, write.object)
         guard attributes.group.isEmpty, attributes.resource == "pods" else { return }
@@ -54,7 +55,8 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         return given.isEmpty ? "default" : given
     }
 
-    /// The account `default` of a namespace, which a controller makes right after the namespace.
+    /// Returns the storage key of the `default` ServiceAccount if a new pod needs it and it does not exist yet. The
+    /// write can wait for it, because a controller creates it right after the namespace.
     static func awaited(_ write: WriteRequest, reader: any ObjectReader) -> Key? {
         let namespace = write.attributes.namespace
         guard write.isCore("pods"), write.operation == .create, write.object.annotations[ComponentPod.mirror] == nil,

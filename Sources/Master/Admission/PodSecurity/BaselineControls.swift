@@ -111,7 +111,7 @@ extension PodSecurityStandards {
         "\(Text.containers(containers)) \(containers.count == 1 ? "uses" : "use")"
     }
 
-    /// Probes and hooks that ask another host than the pod.
+    /// Forbids probes and lifecycle hooks that set a `host`.
     private static func hostProbes(_ pod: SecuredPod) -> PodSecurityViolation? {
         func hosts(_ container: JSON) -> [String] {
             let handlers =
@@ -205,7 +205,7 @@ extension PodSecurityStandards {
             reason: "seccompProfile", detail: "forbidden \(what) \(bad.joined(separator: ", "))")
     }
 
-    /// The type of a profile that no level allows.
+    /// Returns the type of the context's seccomp profile if that type is forbidden, and otherwise nil.
     static func badSeccomp(_ context: JSON?) -> String? {
         guard let profile = context?["seccompProfile"], !profile.isNull else { return nil }
         let type = profile[text: "type"]

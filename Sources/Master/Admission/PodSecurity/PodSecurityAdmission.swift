@@ -1,6 +1,6 @@
-// Pod Security admission. Pods that violate the enforced level of their namespace are refused. Authors of pods and of
-// workloads with templates are warned. Violations of the audited level are recorded in the audit log and counted.
-// Labels of namespaces are checked, and a stricter level names the existing pods that violate it.
+// Pod Security admission. Pods that violate their namespace's enforce level are rejected. Violations of the warn and
+// audit levels, by pods or by the templates of workloads, cause warnings and audit annotations. The plugin also
+// validates a namespace's labels, and warns about existing pods when its level becomes stricter.
 import API
 import Objects
 
@@ -37,7 +37,7 @@ struct PodSecurityAdmission: AdmissionPlugin {
         guard [.create, .update].contains(write.operation) else { return [] }
         if write.isCore("namespaces") { return namespaceWarnings(write, reader) }
         guard let policy = policy(for: write, reader), let pod = Self.pod(of: write.object) else { return [] }
-        // A pod that violates the enforced level was refused before this point.
+        // A pod has already passed the enforce level in `validate`, so that level is not checked again.
         let isJudged = write.resource == .pods
         func violations(_ demand: PodSecurityDemand) -> [PodSecurityViolation] {
             if demand.level == .privileged || (isJudged && demand == policy.enforce) { return [] }
@@ -56,7 +56,7 @@ struct PodSecurityAdmission: AdmissionPlugin {
         return ["would violate PodSecurity \"\(policy.warn)\": \(PodSecurityStandards.text(found))"]
     }
 
-    /// The namespace's demands; nil when the standards do not apply to this write.
+    /// The Pod Security policy of the write's namespace; nil if the write is exempt or needs no check.
     private func policy(for write: WriteRequest, _ reader: any ObjectReader) -> PodSecurityPolicy? {
         let request = write.attributes
         if write.resource == .pods {
@@ -172,7 +172,8 @@ extension PodSecurityAdmission {
             }.sorted()
     }
 
-    /// One pod of each controller comes before its siblings.
+    /// Sorts one pod of each controller before all its siblings, so that the limit `podsMax` leaves out as few
+    /// workloads as possible.
     private func inOrderOfInterest(_ pods: [JSON]) -> [JSON] {
         var seen = Set<String>()
         var first: [JSON] = []

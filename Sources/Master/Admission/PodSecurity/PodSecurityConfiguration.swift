@@ -1,6 +1,5 @@
-// The operator's settings for Pod Security: the demands on namespaces without labels, and the exemptions. The file has
-// upstream's format (`AdmissionConfiguration` with a `PodSecurityConfiguration` in it), so that one written for
-// kube-apiserver works here.
+// The operator's settings for Pod Security: the default levels for namespaces without labels, and the exemptions. The
+// file has kube-apiserver's format, an `AdmissionConfiguration` that contains a `PodSecurityConfiguration`.
 import API
 import Objects
 
@@ -50,7 +49,7 @@ package struct PodSecurityConfiguration: Sendable, Equatable {
             labels[PodSecurityPolicy.labelPrefix + member.key] = member.value.string ?? member.value.text
         }
         var problems: [FieldError] = []
-        // A default that warns of nothing stays so: only labels of a namespace imply a warning.
+        // Set `warn` explicitly, so that it does not follow `enforce`. That rule applies only to a namespace's labels.
         let silent = [PodSecurityPolicy.labelPrefix + "warn": "privileged"]
         defaults = PodSecurityPolicy(
             labels: labels.merging(silent) { given, _ in given }, defaults: PodSecurityPolicy(), problems: &problems)

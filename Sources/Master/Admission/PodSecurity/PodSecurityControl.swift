@@ -54,7 +54,7 @@ struct PodSecurityControl: Sendable {
 
 /// The standards as a whole.
 package enum PodSecurityStandards {
-    /// The newest release in which a control changed: later ones are the same.
+    /// The last Kubernetes minor version that changed a control. Later versions have the same controls.
     private static let minorMax =
         (baseline + restricted).flatMap(\.versions).map(\.minor).max() ?? 0
 
@@ -80,7 +80,7 @@ package enum PodSecurityStandards {
     }
 }
 
-/// Builds upstream's sentences.
+/// Formats the parts of violation messages as Kubernetes does.
 enum PodSecurityText {
     static func quoted(_ names: some Sequence<String>) -> String {
         names.map { "\"\($0)\"" }.joined(separator: ", ")

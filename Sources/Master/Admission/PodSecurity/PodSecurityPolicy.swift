@@ -81,7 +81,8 @@ package struct PodSecurityPolicy: Sendable, Hashable {
         problems = issues.list
     }
 
-    /// Returns whether the labels name a valid level.
+    /// Reads the level and version labels of one mode into `demand`. Returns whether the level label is present and
+    /// valid.
     private static func read(
         _ mode: String, _ labels: [String: String], _ demand: inout PodSecurityDemand,
         otherwise level: PodSecurityLevel, _ issues: inout Issues

@@ -26,7 +26,8 @@ package struct QuotaCharge: Sendable {
         refuse = { write.forbidden($0) }
     }
 
-    /// Updates count for kinds whose objects can grow in usage.
+    /// Whether quotas must check the write: any create, and those updates of pods, Services and claims that can
+    /// increase their usage.
     private static func isCounted(_ write: WriteRequest) -> Bool {
         let request = write.attributes
         if write.operation == .create { return request.subresource.isEmpty }

@@ -20,17 +20,17 @@ package final class QuotaLedger: Sendable {
         case held
     }
 
-    /// A quota's value, and its bytes in the store, which may be encrypted.
+    /// A quota's serialized object (`value`) and its bytes in the store (`stored`), which may be encrypted.
     private struct Usage {
         var value: [UInt8]
         var stored: [UInt8]
     }
 
-    /// The writes in flight in a namespace, and the stored values after them.
+    /// The writes in flight in one namespace. `values` holds the quotas as they will be after these writes.
     private struct Chain {
         var values: [Key: Usage] = [:]
-        /// The keys that the writes in flight change beside quotas. A write that depends on one of them waits, since
-        /// its failure would make all writes behind it fail too.
+        /// The keys, other than quotas, that the writes in flight change. A write that is conditional on such a key is
+        /// held back, because its failure would also fail all writes queued behind it.
         var keys: Set<Key> = []
         var underWay = 0
         /// The newest revision that a write of this chain has made.
@@ -66,7 +66,8 @@ package final class QuotaLedger: Sendable {
         _ = try additions(charge, view, instead: [:])
     }
 
-    /// The quotas that a write changes: their bytes in the store before, and their values after.
+    /// Returns the quotas that the charge changes, each with its stored bytes before the write and its serialized
+    /// object after it. An entry in `values` is used instead of the quota in the view.
     private static func additions(
         _ charge: QuotaCharge, _ view: KVView, instead values: [Key: Usage]
     ) throws(StatusError) -> [(key: Key, before: [UInt8], after: [UInt8])] {
@@ -86,7 +87,7 @@ package final class QuotaLedger: Sendable {
         return changes
     }
 
-    /// Adds the new usage to a transaction and proposes it behind those in progress.
+    /// Adds the quota updates to a transaction, and proposes it after the writes that are in flight.
     package func propose(_ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, fence: Term?) async -> Attempt
     {
         var age = 0

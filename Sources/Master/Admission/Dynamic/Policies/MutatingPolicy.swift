@@ -84,7 +84,7 @@ struct MutatingPolicy: Sendable {
     }
 }
 
-/// An object that a webhook or a policy has changed.
+/// Functions for applying a webhook's or policy's changes to an object.
 enum MutatedObject {
     /// Applies a JSON Patch. Returns nil if one of its tests fails.
     static func patched(_ object: JSON, _ patch: JSON) throws(EvaluationError) -> JSON? {

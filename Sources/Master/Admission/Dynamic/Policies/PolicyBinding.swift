@@ -29,7 +29,8 @@ struct PolicyBinding: Sendable {
         return try criteria.selects(subject, context.reader)
     }
 
-    /// The parameters; the policy is evaluated once for each. nil stands for a policy without parameters.
+    /// Returns the parameter objects; the policy is evaluated once for each. A policy without parameters gets a single
+    /// nil.
     func parameters(
         _ kind: GroupVersionKind?, _ subject: AdmissionSubject, _ context: AdmissionContext
     ) throws(EvaluationError) -> [JSON?] {
@@ -42,7 +43,7 @@ struct PolicyBinding: Sendable {
     }
 }
 
-/// `paramRef`.
+/// A binding's `paramRef`.
 private struct ParameterReference: Sendable {
     let name: String
     let namespace: String
@@ -95,7 +96,7 @@ struct PolicyHead: Sendable {
     let criteria: MatchCriteria
     let parameterKind: GroupVersionKind?
     let conditions: MatchConditions
-    /// `variables`, and the environment of the expressions that read them.
+    /// The policy's `variables`, and the CEL environment for the expressions that use them.
     let composition: CELComposition
 
     init(_ tree: JSON, patches: Bool) {

@@ -1,4 +1,4 @@
-// Turns the results of policies into the answer to the client, warnings and audit annotations.
+// Turns the results of admission policies into errors, warnings and audit annotations.
 import API
 import Kinds
 

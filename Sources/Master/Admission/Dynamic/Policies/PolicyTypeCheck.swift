@@ -78,7 +78,7 @@ package struct PolicyTypeCheck: Sendable {
 }
 
 extension SchemaTable {
-    /// The shape of a kind for expressions; nil for an unknown kind.
+    /// The CEL schema of a kind; nil for an unknown kind.
     func expressionSchema(_ kind: GroupVersionKind) -> CELSchema? {
         guard let custom = resource(kind: kind)?.custom else {
             return type(of: kind).map { expressionSchema($0, inside: []) }

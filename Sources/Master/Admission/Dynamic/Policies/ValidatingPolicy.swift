@@ -1,11 +1,11 @@
-// A compiled ValidatingAdmissionPolicy. Evaluation gives denials; the actions of the bindings decide about their
-// effect.
+// A compiled ValidatingAdmissionPolicy. Evaluating it yields denials, and each binding's `validationActions` decide
+// whether a denial rejects the request, warns or is audited.
 import API
 import CEL
 import Kinds
 
 struct ValidatingPolicy: Sendable {
-    /// A false or failed validation.
+    /// A validation that returned false or could not be evaluated.
     struct Denial: Sendable {
         /// The index of the validation in the policy.
         var index: Int
@@ -104,7 +104,8 @@ struct ValidatingPolicy: Sendable {
         return denials
     }
 
-    /// The result of `messageExpression`, else the message, else the expression itself.
+    /// The message for a denial: the result of `messageExpression` if that is usable, else `message`, else the text of
+    /// the expression.
     private func message(
         _ validation: Validation, _ bindings: [String: CELBinding], _ budget: inout UInt64
     ) throws(OutOfBudget) -> String {

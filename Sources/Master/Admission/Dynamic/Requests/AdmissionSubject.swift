@@ -45,7 +45,7 @@ package struct AdmissionSubject: Sendable {
     /// one can be repaired.
     var isExempt: Bool { resource.group == "admissionregistration.k8s.io" }
 
-    /// The request for `match`, without objects and uid.
+    /// Builds the AdmissionRequest for the matched kind, without its objects and UID.
     func request(_ match: MatchedKind) -> JSON {
         var request: JSON = ["kind": Self.tree(match.kind), "resource": Self.tree(match.resource)]
         func add(_ member: String, _ text: String) { if !text.isEmpty { request[member] = .string(text) } }
@@ -62,7 +62,7 @@ package struct AdmissionSubject: Sendable {
         return request
     }
 
-    /// The request with its objects in the version of `match`.
+    /// Builds the AdmissionRequest with its objects, converted to the version of `match`.
     package func review(_ match: MatchedKind, _ schema: SchemaTable) -> JSON {
         var request = request(match)
         request["object"] = KindConversion.converted(object, to: match.kind, schema)
@@ -114,7 +114,7 @@ enum KindConversion {
     }
 }
 
-/// The data that admission reads beside the request.
+/// Everything that admission needs besides the request itself.
 package struct AdmissionContext: Sendable {
     package let schema: SchemaTable
     package let reader: any ObjectReader
@@ -161,7 +161,7 @@ package struct AdmissionContext: Sendable {
     }
 }
 
-/// Answers the access checks of expressions.
+/// Implements the `authorizer` variable of CEL expressions.
 private struct RequestAuthorizer: CELAuthorizer {
     let user: UserInfo
     let access: AccessControl

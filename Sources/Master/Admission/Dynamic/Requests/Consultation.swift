@@ -41,9 +41,9 @@ package struct WebhookQuestion: Sendable, Hashable {
 }
 
 package enum WebhookAnswer: Sendable, Hashable {
-    /// The AdmissionReview of the answer, and the uid of the question.
+    /// The AdmissionReview that the webhook returned, and the UID that was sent in the request.
     case review(JSON, uid: String)
-    /// The reason why there is no answer.
+    /// The reason why the call failed.
     case failure(String)
 }
 
@@ -60,7 +60,7 @@ package final class Consultation: Sendable {
         var rounds = 0
     }
     private let state = Mutex(State())
-    /// The answers of authorization webhooks.
+    /// The responses of authorization webhooks.
     package let access = AccessConsultation()
     package let times: WriteTimes
 
@@ -75,7 +75,7 @@ package final class Consultation: Sendable {
         }
     }
 
-    /// The uid of an object that an update creates.
+    /// The UID for an object that an update creates. It is generated once, and stays the same in each round.
     package var uid: String {
         state.withLock { state in
             let uid = state.uid ?? Identity.uid()
@@ -94,7 +94,7 @@ package final class Consultation: Sendable {
         }
     }
 
-    /// Returns and removes the questions that stopped the plan.
+    /// Removes and returns the webhook calls that the last round asked for.
     package func takeOpen() -> [WebhookQuestion] {
         state.withLock { state in
             defer { state.open = [] }

@@ -3,7 +3,7 @@ import API
 import KVCore
 import NetHTTP
 
-/// Resolves Services for calls of masters.
+/// Resolves a Service to an endpoint that a master can call.
 package protocol ServiceResolver: Sendable {
     /// A random ready endpoint behind the Service's `port`. The server's certificate must have the name
     /// `NAME.NAMESPACE.svc`. Throws Kubernetes' errors for an unknown Service, an unknown port and no ready endpoint.

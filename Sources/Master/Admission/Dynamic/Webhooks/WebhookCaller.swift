@@ -6,7 +6,8 @@ import NIOCore
 import Objects
 
 package final class WebhookCaller: Sendable {
-    /// A larger answer is refused: no object may be larger than 1.5 MiB, and a patch is written in base64.
+    /// The maximum size of a response. It leaves room for a base64-encoded patch of the largest object, which is 1.5
+    /// MiB.
     static let answerBytesMax = 8 << 20
 
     private let client: WebhookClient

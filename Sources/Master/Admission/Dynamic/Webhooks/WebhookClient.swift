@@ -30,7 +30,7 @@ package final class WebhookClient: Sendable {
         self.proxy = proxy
     }
 
-    /// A larger answer than `answerBytesMax` is refused.
+    /// Posts a review and returns the parsed response. A response larger than `answerBytesMax` is an error.
     package func post(
         _ body: ByteBuffer, to url: WebhookURL, answerBytesMax: Int, timeout: TimeAmount, _ view: KVView
     ) async throws(WebhookFailure) -> JSON {
@@ -89,7 +89,7 @@ package final class WebhookClient: Sendable {
             let tree = try JSON.parse(body)
             if tree.kind == "Status", let message = tree["message"]?.string { return WebhookFailure(message) }
         } catch {
-            // The body is no Status: only the code gives the reason.
+            // The body is not a Status object, so derive the message from the HTTP status code.
             return WebhookFailure(plain(status, body))
         }
         return WebhookFailure(plain(status, body))

@@ -107,7 +107,8 @@ package struct WebhookVerdict: Sendable, Hashable {
         return bytes
     }
 
-    /// Nil: there are none. Go writes a list without elements as `null`.
+    /// Parses the operations of a JSON Patch, and returns nil if there are none. `null` counts as none, because Go
+    /// encodes a nil list that way.
     private static func operations(_ bytes: [UInt8]) throws(WebhookFailure) -> JSON? {
         let undecodable = "received undecodable patch in webhook response"
         let operations: JSON
@@ -121,7 +122,7 @@ package struct WebhookVerdict: Sendable, Hashable {
         return list.isEmpty ? .none : operations
     }
 
-    /// The answer to a client whose request the webhook refused.
+    /// The error for a client whose request the webhook denied.
     package func refusal(by webhook: String) -> StatusError {
         let given = status ?? [:]
         let denied = "admission webhook \(Go.quote(webhook)) denied the request"
