@@ -84,7 +84,7 @@ struct SecretKind: StoredKind {
         }
     }
 
-    /// A TLS secret whose certificate or key no server could load is accepted with a warning.
+    /// Warns about a TLS Secret whose certificate or key contains no PEM data. The Secret is still accepted.
     func warnings(_ write: WriteRequest) -> [String] {
         let object = write.object
         guard object["type"] == "kubernetes.io/tls" else { return [] }

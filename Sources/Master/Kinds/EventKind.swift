@@ -46,8 +46,8 @@ struct EventKind: StoredKind {
         }
     }
 
-    /// The checks of both versions: an event is in the namespace of its subject; one with the newer version's
-    /// `eventTime` also has the other fields of that version.
+    /// Runs the checks that both versions share. An event must be in the namespace of its involved object, and an event
+    /// with `eventTime` must also have the other fields that came with `events.k8s.io`.
     private func common(_ event: EventFields, _ issues: inout Issues) {
         let subject = event["involvedObject"]?[text: "namespace"] ?? ""
         let isTimed = event.has("eventTime")
@@ -119,7 +119,7 @@ private struct EventFields {
     private static let references: Set<String> = ["involvedObject", "related"]
     private static let times: Set<String> = ["firstTimestamp", "lastTimestamp", "eventTime"]
 
-    /// A member as an error's text shows it; an absent text is an empty one.
+    /// A field's value as error messages show it. An absent string is shown as empty.
     func shown(_ member: String) -> JSON {
         let value = self[member]
         switch member {

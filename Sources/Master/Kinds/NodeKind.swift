@@ -8,7 +8,7 @@ struct NodeKind: StoredKind {
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
 
-    /// A kubelet registers itself together with its first status.
+    /// Keeps the given status, unlike other kinds, because a kubelet registers its Node together with its first status.
     func prepareForCreate(_ write: inout WriteRequest) {
         for member in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
             write.object.setValue(nil, at: ["metadata", member])
@@ -124,7 +124,8 @@ struct NodeKind: StoredKind {
         addresses(new, &issues)
         let before = old["spec", "podCIDRs"]?.elements ?? []
         let now = new["spec", "podCIDRs"]?.elements ?? []
-        // A node of a cluster that becomes dual stack gets a range of the second family; the first one stays.
+        // Allow adding a second pod CIDR, which a node gets when the cluster becomes dual-stack. The first one must
+        // stay.
         let isWidened = before.count == 1 && now.count == 2 && now[0] == before[0]
         if !before.isEmpty && before != now && !isWidened {
             issues.forbidden("spec.podCIDRs", "node updates may not change podCIDR except from \"\" to valid")

@@ -4,14 +4,15 @@ import KVCore
 import Objects
 
 package enum NodeRanges {
-    /// The ranges in a node's spec, the older field first.
+    /// The pod CIDRs in a node's spec, from both `podCIDR` and `podCIDRs`.
     package static func texts(_ spec: JSON?) -> [String] {
         let one = spec?["podCIDR"]?.string ?? ""
         let all = (spec?["podCIDRs"]?.elements ?? []).compactMap(\.string)
         return one.isEmpty || all.contains(one) ? all : [one] + all
     }
 
-    /// The first of the ranges that another node has a part of, and that node. Only specs are parsed.
+    /// Finds one of these CIDRs that overlaps a pod CIDR of another node, and returns it with that node's name. For
+    /// speed, only the nodes' specs are parsed.
     static func overlap(_ texts: [String], with view: KVView, except node: String) -> (range: String, node: String)? {
         let ranges = texts.compactMap { CIDR($0) }
         let prefix = StoreKey.prefix(.nodes)

@@ -85,7 +85,7 @@ package struct MatchConditions: Sendable {
 
     package var isEmpty: Bool { conditions.isEmpty }
 
-    /// One false condition decides, even if other conditions fail.
+    /// Evaluates the conditions. A false condition means no match, even if other conditions fail with an error.
     package func evaluate(_ bindings: [String: CELBinding]) -> Outcome {
         var budget = CELLimits.matchConditionsCostMax
         var errors: [String] = []

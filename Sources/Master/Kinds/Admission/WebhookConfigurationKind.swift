@@ -1,10 +1,11 @@
-// MutatingWebhookConfigurations and ValidatingWebhookConfigurations: validation with Kubernetes' messages. An update
-// may keep what older versions allowed.
+// Validation of MutatingWebhookConfigurations and ValidatingWebhookConfigurations, with Kubernetes' messages. An update
+// may keep values that older versions allowed.
 import API
 import Objects
 
 struct WebhookConfigurationKind: StoredKind {
-    /// The rules that an update may break because the stored object breaks them too: older versions allowed it.
+    /// The checks that are relaxed for an update, because the stored object already violates them or the fields are
+    /// unchanged.
     private struct Leniency {
         var allowsSideEffects = false
         var allowsUnknownVersions = false
@@ -136,7 +137,7 @@ enum WebhookClientValidation {
         service(client["service"] ?? [:], at: path["service"], &issues)
     }
 
-    /// Splits as far as the checks need it: scheme, authority, the rest.
+    /// Validates a webhook's URL. It is parsed only as far as these checks require.
     private static func url(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         let colon = text.firstIndex(of: ":") ?? text.startIndex
         let scheme = text[..<colon].lowercased()

@@ -1,8 +1,8 @@
-// A webhook's `clientConfig`: its URL or Service, and its CA bundle.
+// The parsed `clientConfig` of an admission or conversion webhook.
 import API
 import NetPKI
 
-/// A `clientConfig`.
+/// Where a webhook is reached, by Service or by URL, and which CAs are trusted for it.
 package struct WebhookPlace: Sendable, Hashable {
     package struct Service: Sendable, Hashable {
         package var namespace: String
@@ -15,8 +15,10 @@ package struct WebhookPlace: Sendable, Hashable {
     }
 
     package var service: Service?
+    /// The webhook's URL; "" if the webhook is reached through `service`.
     package var url: String
-    /// The trusted CAs in PEM; nil for the system's trust store.
+    /// The `caBundle` as PEM. It is nil if there is none, which selects the system's trust store. It is "" if the
+    /// bundle is not valid base64, so that no server is trusted.
     package var authorities: String?
 
     package init(_ client: JSON?) {

@@ -6,7 +6,8 @@ struct CronJobKind: StoredKind {
     init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
-    /// A job's name has at most 63 characters, of which eleven follow the name of its cron job.
+    /// The maximum length of a CronJob's name. A Job's name is limited to 63 characters, and the controller appends up
+    /// to 11.
     private static let nameBytesMax = 52
 
     func fill(_ write: inout WriteRequest) { dropGated(&write.object, old: nil) }

@@ -45,7 +45,7 @@ struct JobKind: StoredKind {
 
     func check(_ object: JSON, _ issues: inout Issues) { whole(object, old: nil, &issues) }
 
-    /// The checks of a create. Upstream applies them to an update as well, and then checks the spec once more.
+    /// Runs the checks for a new Job. As in Kubernetes, they also run on an update.
     private func whole(_ object: JSON, old: JSON?, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         selectorAsMade(object, old: old, &issues)
@@ -93,7 +93,8 @@ struct JobKind: StoredKind {
         }
     }
 
-    /// An indexed job may grow and shrink, but only together with its parallelism.
+    /// Checks a change of `completions`. Only an indexed Job may change it, and only to the same value as
+    /// `parallelism`.
     private func completions(_ spec: JSON, _ old: JSON, _ issues: inout Issues) {
         let path: FieldPath = "spec.completions"
         guard spec["completionMode"] == "Indexed" else {
@@ -105,8 +106,8 @@ struct JobKind: StoredKind {
         }
     }
 
-    /// Checks a change of the pod template. Only scheduling and resources may change, while the Job is suspended and
-    /// not running; queueing systems do so.
+    /// Checks a change of the pod template. Only labels, annotations, scheduling fields and resources may change, and
+    /// only while the Job is suspended and not running. Queueing systems rely on this.
     private func template(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         let (wanted, had) = (new["spec", "template"] ?? [:], old["spec", "template"] ?? [:])
         let status = old["status"] ?? [:]

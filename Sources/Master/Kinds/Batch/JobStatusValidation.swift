@@ -1,5 +1,6 @@
-// Checks the status that a controller writes for a job: a job that has ended stays so, counts do not shrink. A rule
-// applies only when the update changes the fields that it checks, so that an old fault does not block later updates.
+// Validates the status that a controller writes for a Job. For example, a finished Job must stay finished, and counters
+// must not decrease. A rule applies only if the update changes the fields that it checks, so that an existing violation
+// does not block later updates.
 import API
 import Objects
 

@@ -111,7 +111,8 @@ struct JobValidation {
         if let failed { atMost("maxFailedIndexes", failed, Self.manyCompletionsMax, when) }
     }
 
-    /// A pod that always restarts never completes; a template without a policy gets `Always`.
+    /// Requires `restartPolicy` to be OnFailure or Never, because a pod that always restarts never completes. `Always`
+    /// is reported as a missing value, because it is the default.
     private func restart(_ issues: inout Issues) {
         let policy = spec["template", "spec"]?[text: "restartPolicy"] ?? ""
         let place = path["template"]["spec"]["restartPolicy"]

@@ -18,7 +18,7 @@ extension KindBehavior {
     package func release(_ object: JSON, view: KVView) -> [Op] { [] }
 }
 
-/// A kind that is stored: the members that its file implements.
+/// The simplified behaviour of a stored kind: the members that each built-in kind implements.
 package protocol StoredKind: KindBehavior {
     var names: NameRule { get }
     var isNamespaced: Bool { get }
@@ -26,7 +26,7 @@ package protocol StoredKind: KindBehavior {
     var hasStatus: Bool { get }
     /// Whether the server counts changes of the spec in `metadata.generation`.
     var hasGeneration: Bool { get }
-    /// Whether a finalizer must be one of Kubernetes' own or have a domain in its name.
+    /// Whether each finalizer must be a standard Kubernetes finalizer or have a domain prefix.
     func judgesFinalizers(of object: JSON) -> Bool
     /// Sets the fields that the server owns on create.
     func fill(_ write: inout WriteRequest)
@@ -34,7 +34,7 @@ package protocol StoredKind: KindBehavior {
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String)
     func check(_ object: JSON, _ issues: inout Issues)
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues)
-    /// Whether the difference counts in `metadata.generation`.
+    /// Whether the update increases `metadata.generation`.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool
 }
 

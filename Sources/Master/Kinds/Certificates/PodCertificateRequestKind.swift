@@ -101,8 +101,8 @@ struct PodCertificateRequestKind: StoredKind {
     }
 }
 
-/// A signer's answer: a certificate, a denial or a failure. Checked in Kubernetes' order; the first problem ends the
-/// check.
+/// Validates the status that a signer writes: an issued certificate, a denial or a failure. The checks run in
+/// Kubernetes' order and stop at the first problem.
 struct PodCertificateAnswer {
     let new: JSON
     let old: JSON
@@ -242,7 +242,7 @@ struct PodCertificateAnswer {
 }
 
 extension Issues {
-    /// An invalid value that the message does not show.
+    /// Reports an invalid field without showing its value.
     mutating func invalid(_ path: FieldPath, _ detail: String) {
         add([StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)])
     }

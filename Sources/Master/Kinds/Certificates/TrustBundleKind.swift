@@ -6,7 +6,8 @@ import NetPKI
 struct TrustBundleKind: StoredKind {
     init() {}
     var isNamespaced: Bool { false }
-    /// The name of a signer's bundle has colons; `check` says which names are valid.
+    /// The general name rule is lenient, because the name of a signer's bundle contains colons. `checkNames` applies
+    /// the exact rule.
     var names: NameRule { .pathSegment }
     var allowsUnconditionalUpdate: Bool { false }
     static let bytesMax = 1 << 20
@@ -32,8 +33,8 @@ struct TrustBundleKind: StoredKind {
         if !signer.isEmpty { SignerName.check(signer, at: "spec.signerName", &issues) }
     }
 
-    /// Checks a bundle's name. That of the signer `example.com/signer` must begin with `example.com:signer:`; one
-    /// without a signer must have no colon.
+    /// Checks a bundle's name. A bundle of the signer `example.com/signer` must have a name that begins with
+    /// `example.com:signer:`. A bundle without a signer must have no colon in its name.
     private static func problems(ofName name: String, _ signer: String) -> [String] {
         guard !signer.isEmpty else {
             if name.contains(":") { return ["ClusterTrustBundle without signer name must not have \":\" in its name"] }

@@ -24,7 +24,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
         if subresource.isEmpty { Self.noteStorage(&write.object) }
     }
 
-    /// Records every version in which objects were ever stored.
+    /// Adds the current storage version to `status.storedVersions`.
     private static func noteStorage(_ object: inout JSON) {
         let storage = object["spec", "versions"]?.elements.first { $0["storage"] == true }?["name"]
         var stored = object["status", "storedVersions"]?.elements ?? []
@@ -66,7 +66,8 @@ package struct CustomResourceDefinitionKind: StoredKind {
         Self.approval(new, old, &issues)
     }
 
-    /// The deletion waits until a loop has removed all custom resources of the definition.
+    /// Adds the cleanup finalizer and the Terminating condition, so that the CRD stays until a controller has deleted
+    /// all its custom resources.
     package func prepareForDelete(_ object: JSON, now: Double) -> JSON {
         if object.isBeingDeleted { return object }
         var marked = object

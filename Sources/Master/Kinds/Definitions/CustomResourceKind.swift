@@ -41,7 +41,8 @@ package struct CustomResourceKind: KindBehavior {
         return content
     }
 
-    /// Adds a guard to the write: it fails if the definition has changed since the object was checked against it.
+    /// Rejects a create while the CRD is terminating. Also makes the write conditional on the CRD's revision, so that
+    /// it fails if the CRD has changed since the object was validated.
     package func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
         if write.operation == .create && custom.traits.isTerminating {
             throw write.forbidden("create not allowed while custom resource definition is terminating")
@@ -94,7 +95,8 @@ package struct CustomResourceKind: KindBehavior {
         if !isStatus { structure.embedded(object, schema) { Self.metadata($0, at: $1) } }
         var before = StructureCheck()
         if let old { before.lists(old, schema) }
-        // Duplicates that were stored before the definition forbade them may remain.
+        // Check lists for duplicates only if the old object had none, because they may predate the rule that forbids
+        // them.
         if before.causes.isEmpty { structure.lists(object, schema) }
         causes += structure.causes
         guard schema.hasRules else { return causes }

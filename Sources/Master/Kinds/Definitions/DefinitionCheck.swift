@@ -1,5 +1,6 @@
-// Validates the spec of a CustomResourceDefinition, with Kubernetes' messages and field paths. Upstream's internal form
-// moves members that are equal in all versions to the top of the spec, so errors in them name that path.
+// Validates the spec of a CustomResourceDefinition, with Kubernetes' messages and field paths. If a field such as the
+// schema is equal in all versions, its errors are reported under `spec` instead of `spec.versions`, because Kubernetes
+// moves such fields there internally.
 import API
 import Objects
 
@@ -15,7 +16,7 @@ struct DefinitionCheck {
     init(_ object: JSON, old: JSON? = nil, _ language: any SchemaLanguage) {
         self.object = object
         self.language = language
-        // An established definition may keep an invalid bundle, and may not get one.
+        // An established CRD may keep an invalid `caBundle`, but may not replace a valid one with an invalid one.
         let isEstablished = old.map { Definition.holds("Established", $0) } ?? false
         let client = old?["spec", "conversion", "webhook", "clientConfig"]
         allowsBadBundle = !isEstablished || WebhookPlace(client).problem != nil

@@ -19,7 +19,8 @@ struct SchemaCheck {
             if structure.isEmpty { check.defaults(root, path, language, isInsideMetadata: false) }
         }
         check.schema(root, path, Context(isRoot: true))
-        // Compile the rules only if the schema is valid: otherwise its errors would cause further ones in the rules.
+        // Compile the rules only if the schema is valid, because an invalid schema would cause follow-up errors in the
+        // rules.
         if check.issues.isEmpty { check.issues.add(language.problems(ofRulesIn: root, at: path.text)) }
         return check.issues.list
     }
@@ -56,7 +57,7 @@ struct SchemaCheck {
     }
 }
 
-// Each schema.
+// Checks that apply to every schema node.
 extension SchemaCheck {
     private static let types = ["array", "boolean", "integer", "number", "object", "string"]
     private static let unsupported = [

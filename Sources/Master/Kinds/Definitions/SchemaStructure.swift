@@ -113,7 +113,7 @@ struct SchemaStructure {
     private static func isIntOrString(_ tree: JSON?) -> Bool { tree?.elements == [integer, string] }
 }
 
-// Under allOf, anyOf, oneOf, not.
+// Checks of the schemas under `allOf`, `anyOf`, `oneOf` and `not`.
 extension SchemaStructure {
     private mutating func values(_ tree: JSON, _ path: FieldPath, skipsAnyOf: Bool) {
         if !skipsAnyOf {
@@ -130,7 +130,8 @@ extension SchemaStructure {
         }
     }
 
-    /// Members that are forbidden there, each with the state that the message demands.
+    /// The fields that are forbidden in such nested schemas, each with the word that completes the message "must be
+    /// ...".
     private static let forbidden = [
         ("type", "empty"), ("additionalProperties", "undefined"), ("default", "undefined"), ("title", "empty"),
         ("description", "empty"), ("nullable", "false"), ("x-kubernetes-preserve-unknown-fields", "false"),

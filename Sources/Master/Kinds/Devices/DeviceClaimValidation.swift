@@ -110,7 +110,7 @@ struct DeviceClaimValidation {
     }
 }
 
-// Checks that device classes share.
+// Checks that are shared with the validation of DeviceClasses and ResourceSlices.
 extension DeviceClaimValidation {
     static func each(
         _ values: [JSON], at path: FieldPath, max: Int, _ issues: inout Issues,

@@ -46,7 +46,7 @@ struct ResourceSliceKind: StoredKind {
         }
     }
 
-    /// Checks that exactly one field says where the devices are.
+    /// Checks that exactly one of the node selection fields is set.
     private func place(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         if spec["nodeName"] == "" {
             issues.invalid(path["nodeName"], "", "must be either unset or set to a non-empty string")

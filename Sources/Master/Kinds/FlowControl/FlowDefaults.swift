@@ -7,7 +7,8 @@ package enum FlowDefaults {
     package static let schemas = GroupVersionResource(group, "v1", "flowschemas")
     package static let levels = GroupVersionResource(group, "v1", "prioritylevelconfigurations")
 
-    /// Name, shares, lendable percentage, number of queues, and hand size.
+    /// The levels that queue requests, each as its name, concurrency shares, lendable percentage, number of queues and
+    /// hand size.
     private static let queued: [(String, Int64, Int64, Int64, Int64)] = [
         ("system", 30, 33, 64, 6), ("node-high", 40, 25, 64, 6), ("leader-election", 10, 0, 16, 4),
         ("workload-high", 40, 50, 128, 6), ("workload-low", 100, 90, 128, 6), ("global-default", 20, 50, 128, 6)
@@ -45,7 +46,7 @@ package enum FlowDefaults {
         ]
     }
 
-    /// A fixed object keeps its spec.
+    /// Rejects a change to the spec of the mandatory objects `exempt` and `catch-all`.
     static func keep(_ object: JSON, _ issues: inout Issues) {
         guard ["exempt", "catch-all"].contains(object.name) else { return }
         let isLevel = object.kind == "PriorityLevelConfiguration"

@@ -123,7 +123,7 @@ struct FlowSchemaKind: StoredKind {
     }
 }
 
-/// The subjects that send the requests.
+/// Validation of the subjects in a FlowSchema's rules.
 enum FlowSubject {
     private static let members = ["ServiceAccount": "serviceAccount", "User": "user", "Group": "group"]
 

@@ -97,8 +97,8 @@ struct PriorityLevelKind: StoredKind {
         }
     }
 
-    /// The bits of a hash that shuffle sharding needs to choose `hand` different queues out of `deck`; nil for a hand
-    /// that is far too large.
+    /// The number of hash bits that shuffle sharding needs to choose `hand` different queues out of `deck`. For a very
+    /// large hand, it returns just a number above the limit.
     static func bits(_ deck: Int64, _ hand: Int64) -> Int? {
         if hand > Int64(hashBitsMax) && deck > hand { return hashBitsMax + 1 }
         var bits = 0.0

@@ -96,7 +96,7 @@ struct ResourceQuotaKind: StoredKind {
         }
     }
 
-    /// The resources of a quota that its scope cannot narrow.
+    /// The quota's resources to which the scope does not apply.
     private static func unfit(_ spec: JSON, _ scope: String) -> [String] {
         guard let scope = QuotaScope(rawValue: scope) else { return [] }
         return (spec["hard"]?.sortedMembers ?? []).map(\.key).filter {
@@ -115,7 +115,7 @@ enum QuotaScope: String {
     case crossNamespacePodAffinity = "CrossNamespacePodAffinity"
     case volumeAttributesClass = "VolumeAttributesClass"
 
-    /// Whether a selector may name values.
+    /// Whether a `scopeSelector` may list values for this scope.
     var hasValues: Bool { self == .priorityClass || self == .volumeAttributesClass }
 
     private static let compute: Set<String> = [

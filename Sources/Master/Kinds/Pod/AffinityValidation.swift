@@ -24,7 +24,7 @@ enum AffinityValidation {
         }
     }
 
-    /// A node selector, as volumes have it too.
+    /// Checks a node selector. PersistentVolumes and ResourceSlices use this check too.
     static func selector(_ selector: JSON, at path: FieldPath, _ issues: inout Issues) {
         let terms = path["nodeSelectorTerms"]
         let list = selector[list: "nodeSelectorTerms"]
@@ -92,7 +92,8 @@ enum AffinityValidation {
     }
 }
 
-/// `matchLabelKeys` and `mismatchLabelKeys`: labels of the new pod whose values join a term's selector.
+/// Handles `matchLabelKeys` and `mismatchLabelKeys`, which add the values of a new pod's own labels to a term's
+/// selector.
 enum LabelKeys {
     static func check(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
         let selector = term["labelSelector"]
@@ -157,7 +158,7 @@ enum LabelKeys {
     }
 }
 
-/// How pods spread over zones and nodes.
+/// Validation of a pod's `topologySpreadConstraints`.
 enum SpreadValidation {
     static func check(_ constraints: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let constraints = constraints?.elements ?? []

@@ -45,7 +45,7 @@ enum ClaimValidation {
         if quantity <= .zero { issues.invalid(path, value, "must be greater than zero") }
     }
 
-    /// The source of the new volume's data: `dataSource` and `dataSourceRef` are equal, or only one of them is set.
+    /// Checks `dataSource` and `dataSourceRef`. If both are set, they must be equal.
     private static func sources(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let given = ["dataSource", "dataSourceRef"].filter(spec.has)
         for member in given { source(spec[member] ?? [:], at: path[member], &issues) }

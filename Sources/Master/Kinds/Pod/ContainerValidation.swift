@@ -105,7 +105,7 @@ package struct ContainerValidation {
         if !names.insert(name).inserted { issues.duplicate(path["name"], .string(name)) }
     }
 
-    /// Hooks and probes, of containers that run as long as the pod.
+    /// Checks the lifecycle hooks and probes of a regular container or a sidecar.
     private func running(_ container: JSON, at path: FieldPath, _ issues: inout Issues) {
         let handlers = HandlerValidation(
             graceSeconds: spec["terminationGracePeriodSeconds"]?.int, system: spec["os"]?["name"]?.string)
@@ -174,7 +174,7 @@ extension ContainerValidation {
         var path: FieldPath
     }
 
-    /// Every container of a pod with its place: init containers, containers, ephemeral ones.
+    /// Every container of a pod with its field path: init containers, then containers, then ephemeral containers.
     package static func all(of spec: JSON, at path: FieldPath) -> [Placed] {
         ["initContainers", "containers", "ephemeralContainers"].flatMap { list in
             spec[list: list].enumerated().map { Placed(value: $1, path: path[list][$0]) }

@@ -43,7 +43,7 @@ enum EnvironmentValidation {
         }
     }
 
-    /// One key of a ConfigMap or Secret.
+    /// Checks a `configMapKeyRef` or `secretKeyRef`.
     private static func key(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = reference[text: "name"]
         issues.invalid(path["name"], .string(name), Names.dnsSubdomain(name))
@@ -55,7 +55,7 @@ enum EnvironmentValidation {
         }
     }
 
-    /// One variable of a file that another container wrote into a volume.
+    /// Checks a `fileKeyRef`, which reads a variable from a file in a volume.
     private static func file(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (member, rule) in [("key", Names.environmentVariable), ("volumeName", Names.label)] {
             let text = reference[text: member]
@@ -69,7 +69,7 @@ enum EnvironmentValidation {
         if file.isEmpty { issues.required(path["path"]) } else { issues.noBacksteps(path["path"], file) }
     }
 
-    /// All keys of a ConfigMap or Secret; upstream leaves the index out of some paths.
+    /// Checks an entry of `envFrom`. As in Kubernetes, some error paths omit the entry's index.
     private static func whole(_ source: JSON, at path: FieldPath, index: Int, _ issues: inout Issues) {
         let prefix = source[text: "prefix"]
         if !prefix.isEmpty {
@@ -110,7 +110,7 @@ enum EnvironmentValidation {
     }
 }
 
-/// Fields of the pod and amounts of its containers that a variable or a file shows.
+/// Validation of downward API references (`fieldRef` and `resourceFieldRef`) in environment variables and volumes.
 enum DownwardValidation {
     private static let ofVariables = [
         "metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName", "spec.serviceAccountName",

@@ -3,7 +3,7 @@
 import API
 
 enum GatedFields {
-    /// Removes them from a pod's spec; `old` is the stored one.
+    /// Removes the gated fields from a pod's spec, unless the stored spec `old` already has them.
     static func drop(_ spec: inout JSON, old: JSON?) {
         if spec["schedulingGroup"] != nil && old?["schedulingGroup"] == nil { spec["schedulingGroup"] = .none }
     }

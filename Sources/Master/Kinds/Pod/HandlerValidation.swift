@@ -5,7 +5,7 @@ import Objects
 struct HandlerValidation {
     /// The pod's termination grace period; a hook may not sleep longer.
     var graceSeconds: Int64?
-    /// `spec.os.name`; nil when the pod names none, and so runs on Linux as all nodes do.
+    /// The pod's `spec.os.name`. Nil counts as Linux, which all nodes run.
     var system: String?
 
     func probe(_ probe: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -28,8 +28,8 @@ struct HandlerValidation {
         guard let signal = lifecycle?["stopSignal"], !signal.isNull else { return }
         switch system {
         case "windows": issues.oneOf(path["stopSignal"], signal, StopSignal.ofWindows)
-        // Kubernetes requires a name here. Tern does not, because earlier versions accepted workloads without one, and
-        // these must still be able to create pods.
+        // Treat a missing `spec.os.name` as Linux, although Kubernetes requires it with `stopSignal`. Earlier Tern
+        // versions accepted workloads without it, and those must still be able to create pods.
         case nil, "linux": issues.oneOf(path["stopSignal"], signal, StopSignal.names.sorted())
         default: return
         }
@@ -71,7 +71,7 @@ struct HandlerValidation {
         }
     }
 
-    /// A number or the name of a port.
+    /// Checks a port that is given as a number or a name.
     static func portOrName(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let name = value?.string {
             issues.invalid(path, .string(name), Names.portName(name))

@@ -5,7 +5,7 @@ import API
 package enum PodBinding {
     private static let resource = GroupVersionResource("", "v1", "pods/binding")
 
-    /// The pod, assigned to the node that the Binding names; `node` is nil when it does not exist.
+    /// Returns the pod assigned to the node that the Binding names. `node` is that Node, or nil if it does not exist.
     package static func bound(_ pod: JSON, by binding: JSON, node: JSON?, now: Double) throws(StatusError) -> JSON {
         let target = binding["target", "name"]?.string ?? ""
         try check(pod, binding: binding, target: target)

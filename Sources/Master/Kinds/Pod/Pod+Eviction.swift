@@ -7,7 +7,7 @@ package enum PodEviction {
         pod.isBeingDeleted || ["Succeeded", "Failed", "Pending"].contains(pod["status", "phase"]?.string ?? "")
     }
 
-    /// The pod with the condition that tells controllers why it ends.
+    /// Returns the pod with the `DisruptionTarget` condition, which tells controllers that it was evicted.
     package static func marked(_ pod: JSON, now: Double) -> JSON {
         let condition: JSON = [
             "type": "DisruptionTarget", "status": "True", "lastProbeTime": nil,

@@ -8,7 +8,7 @@ package enum PodAnnotationValidation {
     package static let seccompContainer = "container.seccomp.security.alpha.kubernetes.io/"
     private static let deletionCost = "controller.kubernetes.io/pod-deletion-cost"
 
-    /// `pod` is a pod or a template.
+    /// Checks the annotations of a pod or a pod template.
     static func check(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
         let annotations = pod.annotations
         if let mark = annotations[ComponentPod.mirror], (pod["spec", "nodeName"]?.string ?? "").isEmpty {
@@ -53,7 +53,8 @@ package enum PodAnnotationValidation {
         }
     }
 
-    /// Profiles in annotations and in fields; `path` is the spec's.
+    /// Checks that the seccomp and AppArmor profiles in annotations match those in fields. `path` is the spec's field
+    /// path.
     static func profiles(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
         let spec = pod["spec"] ?? [:]
         let annotations = pod.annotations
@@ -101,7 +102,7 @@ package enum PodAnnotationValidation {
     }
 }
 
-/// The annotation that named a container's AppArmor profile before the field did.
+/// The deprecated annotation that sets a container's AppArmor profile, which the `appArmorProfile` field has replaced.
 package enum AppArmorAnnotation {
     package static let prefix = "container.apparmor.security.beta.kubernetes.io/"
 
@@ -122,7 +123,7 @@ package enum AppArmorAnnotation {
         return "\(place): deprecated since v1.30; use the \"appArmorProfile\" field instead"
     }
 
-    /// Fills the fields of a new pod from its annotations; returns the warnings.
+    /// Copies a new pod's AppArmor annotations into its `appArmorProfile` fields, and returns deprecation warnings.
     static func adopt(_ pod: inout JSON) -> [String] {
         let annotations = pod.annotations.filter { $0.key.hasPrefix(prefix) }
         guard !annotations.isEmpty, pod["spec", "os", "name"] != "windows", var spec = pod["spec"] else { return [] }

@@ -53,8 +53,8 @@ struct PodKind: StoredKind {
         object["spec", member] = value
     }
 
-    /// A resize changes the resources of the pod and of its containers and nothing else. Another list of containers is
-    /// left for validation to refuse.
+    /// Restores the whole old spec except for `resources` and `resizePolicy`, which a resize may change. If the list of
+    /// containers differs, the spec is left as it is, so that validation rejects it.
     private func keepResources(_ object: inout JSON, _ old: JSON) {
         let wanted = object["spec"] ?? [:]
         let had = old["spec"] ?? [:]
@@ -72,7 +72,7 @@ struct PodKind: StoredKind {
         object["spec"] = spec
     }
 
-    /// A binding does not raise the generation: it is no change by the pod's author.
+    /// Whether the spec has changed. Binding the pod to a node does not count as a change.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
         var before = old["spec"] ?? [:]
         if (before["nodeName"]?.string ?? "").isEmpty { before["nodeName"] = new["spec", "nodeName"] }

@@ -183,7 +183,7 @@ struct PodSpecValidation {
 
 // Pods and templates as a whole.
 extension PodSpecValidation {
-    /// A new pod, or the new form of one: its annotations and its spec.
+    /// Checks the annotations and the spec of a new or updated pod.
     static func pod(_ pod: JSON, _ issues: inout Issues) {
         let spec = pod["spec"] ?? [:]
         let path: FieldPath = "spec"
@@ -208,7 +208,7 @@ extension PodSpecValidation {
         }
     }
 
-    /// The template of a workload: metadata without a name, and the spec.
+    /// Checks the pod template of a workload: its labels, annotations and spec.
     static func template(_ template: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let template = template ?? [:]
         let spec = template["spec"] ?? [:]

@@ -76,7 +76,7 @@ enum PodStatusValidation {
     }
 }
 
-/// Whether an ended container starts again, by its own rules or the pod's policy.
+/// Decides whether a terminated container may be restarted, by its own restart rules or the pod's `restartPolicy`.
 enum RestartRules {
     static func allow(_ container: JSON?, in spec: JSON, exitCode: Int64) -> Bool {
         let everyone = ContainerValidation.all(of: spec, at: .root).map(\.value)

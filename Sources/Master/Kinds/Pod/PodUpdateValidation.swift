@@ -123,7 +123,7 @@ enum PodUpdateValidation {
     }
 }
 
-// Where a pod may run while scheduling gates hold it: the choice of nodes gets narrower and never wider.
+// Changes to a pod that still has scheduling gates: its node selector and node affinity may only become stricter.
 extension PodUpdateValidation {
     private static let required = "requiredDuringSchedulingIgnoredDuringExecution"
 
@@ -148,7 +148,8 @@ extension PodUpdateValidation {
 
     private static func printed(_ term: JSON) -> JSON { term.printed(["matchExpressions", "matchFields"]) }
 
-    /// An empty term matches nothing and stays empty.
+    /// Whether the new term only appends requirements to the old one. An empty term matches no node and must stay
+    /// empty.
     private static func adds(_ new: JSON, to old: JSON) -> Bool {
         let lists = ["matchExpressions", "matchFields"]
         if lists.allSatisfy({ old[list: $0].isEmpty }) { return lists.allSatisfy { new[list: $0].isEmpty } }

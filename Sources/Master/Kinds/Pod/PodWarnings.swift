@@ -32,7 +32,7 @@ struct PodWarnings {
         return of(template, at: FieldPath(member))
     }
 
-    /// A new object whose name becomes part of host names.
+    /// Warns if a new object's name is not a DNS label. `use` says where the name is used, for the message.
     static func ofName(_ write: WriteRequest, use: String) -> [String] {
         let problems = write.old == nil ? Names.label(write.object.name) : []
         if problems.isEmpty { return [] }
@@ -110,7 +110,7 @@ struct PodWarnings {
         return [AppArmorAnnotation.warning(container, at: root)]
     }
 
-    /// A variable may be defined again when the new value extends the old one.
+    /// Warns about variables that are defined twice, unless the later value extends the earlier one through `$(NAME)`.
     private func environment(_ variables: [JSON], at path: FieldPath) -> [String] {
         var seen = Set<String>()
         return variables.enumerated().compactMap { i, variable in
@@ -184,7 +184,7 @@ extension PodWarnings {
     }
 }
 
-// Where the pod may run.
+// Warnings about node selection, affinity and other settings.
 extension PodWarnings {
     private static let required = "requiredDuringSchedulingIgnoredDuringExecution"
     private static let preferred = "preferredDuringSchedulingIgnoredDuringExecution"

@@ -123,7 +123,7 @@ struct ProjectedValidation {
     }
 }
 
-/// `example.com/signer`: who signs certificates.
+/// Validation of signer names such as `example.com/signer`.
 enum SignerName {
     static func isOfKubernetes(_ name: String) -> Bool {
         let host = name.prefix { $0 != "/" }

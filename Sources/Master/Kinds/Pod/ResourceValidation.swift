@@ -81,7 +81,7 @@ struct ResourceValidation {
         !isNative(name) && !name.hasPrefix("requests.") && Names.qualifiedName("requests." + name).isEmpty
     }
 
-    /// Whether the name may be a resource at all.
+    /// Checks that the name is a valid resource name of any kind, and returns whether it is.
     static func plainName(_ name: String, at path: FieldPath, _ issues: inout Issues) -> Bool {
         let problems = Names.qualifiedName(name)
         issues.invalid(path, .string(name), problems)
@@ -153,7 +153,7 @@ extension ResourceValidation {
         Self.together(spec, resources, at: here, &issues)
     }
 
-    /// The pod's amounts cover those of its containers.
+    /// Checks that the pod-level resources cover the requests and limits of the containers.
     private static func together(_ spec: JSON, _ resources: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (list, isCompared) in [("requests", { _ in true }), ("limits", isHugePages)] as [(String, (String) -> Bool)]
         {

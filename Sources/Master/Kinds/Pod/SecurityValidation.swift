@@ -22,7 +22,8 @@ enum SecurityValidation {
         WindowsValidation.options(context["windowsOptions"], at: path["windowsOptions"], &issues)
         appArmor(context["appArmorProfile"], at: path["appArmorProfile"], &issues)
         issues.oneOf(path["supplementalGroupsPolicy"], context["supplementalGroupsPolicy"], ["Merge", "Strict"])
-        // Another policy needs volumes that are mounted with a label, which upstream has off by default.
+        // Allow only `Recursive`. `MountOption` needs the feature gate SELinuxMount, which is off by default in
+        // Kubernetes.
         issues.oneOf(path["seLinuxChangePolicy"], context["seLinuxChangePolicy"], ["Recursive"])
     }
 
@@ -64,7 +65,7 @@ enum SecurityValidation {
         return ofIPC.contains(name) || name.hasPrefix("fs.mqueue.")
     }
 
-    /// A sysctl that is written with slashes means the same.
+    /// Converts a sysctl name that is written with slashes to the equivalent form with dots.
     private static func dotted(_ name: String) -> String {
         guard let first = name.first(where: { $0 == "." || $0 == "/" }), first == "/" else { return name }
         return String(name.map { $0 == "/" ? "." : $0 == "." ? "/" : $0 })

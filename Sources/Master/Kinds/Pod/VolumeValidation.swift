@@ -113,7 +113,7 @@ struct VolumeValidation {
         }
     }
 
-    /// A claim that is made with the pod, and named after both.
+    /// Checks a generic ephemeral volume, including the name of its claim, `<pod>-<volume>`.
     private func ephemeral(_ value: JSON, _ name: String, at place: FieldPath, _ issues: inout Issues) {
         let path = place["ephemeral"]["volumeClaimTemplate"]
         if let template = value["volumeClaimTemplate"], !template.isNull {
@@ -129,21 +129,21 @@ struct VolumeValidation {
     }
 }
 
-// Files that a volume shows.
+// Checks of the files that a volume projects.
 extension VolumeValidation {
     static func files(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         mode(value["defaultMode"], at: path["defaultMode"], &issues)
         for (i, item) in value[list: "items"].enumerated() { file(item, at: path["items"][i], &issues) }
     }
 
-    /// One key of a ConfigMap or Secret as a file.
+    /// Checks an item that maps a key of a ConfigMap or Secret to a file.
     static func file(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "key", at: path)
         relative(item, at: path, &issues)
         mode(item["mode"], at: path["mode"], &issues)
     }
 
-    /// A field of the pod as a file.
+    /// Checks an item of a downward API volume.
     static func downward(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         relative(item, at: path, &issues)
         if item.has("fieldRef") {

@@ -104,7 +104,7 @@ enum VolumeWarnings {
         return texts
     }
 
-    /// Further warnings are left out: an answer's headers have a limit.
+    /// The maximum number of warnings. Further ones are dropped, because response headers are limited in size.
     private static let warningsMax = 100
 
     private static func trimmed(_ path: String) -> String {

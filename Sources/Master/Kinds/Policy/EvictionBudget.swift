@@ -4,8 +4,8 @@ import API
 import Objects
 
 package struct EvictionBudget {
-    /// The maximum number of evictions that the budget's controller has not processed yet. With more it counts as down,
-    /// and evictions are refused.
+    /// The maximum number of evictions that the disruption controller has not processed yet. Beyond it, the controller
+    /// is assumed to be down and evictions are rejected.
     private static let disruptedPodsMax = 2000
     private static let refusal = "Cannot evict pod as it would violate the pod's disruption budget."
 
@@ -13,7 +13,8 @@ package struct EvictionBudget {
     private var status: JSON { budget["status"] ?? [:] }
     private func count(_ member: String) -> Int64 { status[member]?.int ?? 0 }
 
-    /// The budget after the eviction of a pod; nil when it stays as it is. Refuses with 429 when it does not allow it.
+    /// Returns the pod's budget as it is after the eviction, or nil if no budget needs an update. Throws a 429 error if
+    /// the budget forbids the eviction.
     package static func judge(_ pod: JSON, _ budgets: [JSON], now: Double) throws(StatusError) -> JSON? {
         let own = budgets.filter { budget in
             let selector = budget["spec", "selector"]
@@ -52,7 +53,7 @@ package struct EvictionBudget {
         return after
     }
 
-    /// The conditions when nothing more is allowed.
+    /// The budget's conditions after its last allowed disruption has been used.
     private func exhausted(_ now: Double) -> JSON {
         var conditions = status[list: "conditions"]
         let old = conditions.first { $0["type"] == "DisruptionAllowed" }

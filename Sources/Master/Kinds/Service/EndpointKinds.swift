@@ -56,7 +56,7 @@ struct EndpointsKind: StoredKind {
 }
 
 enum EndpointPorts {
-    /// The protocol that is spoken at a port, where it is named.
+    /// Checks a port's `appProtocol`, if it has one.
     static func application(_ port: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let name = port["appProtocol"]?.string else { return }
         issues.invalid(path["appProtocol"], .string(name), Names.qualifiedName(name))

@@ -82,7 +82,7 @@ struct EndpointSliceKind: StoredKind {
         AddressRules.destination(text, at: path[i], &issues)
     }
 
-    /// A name of at least two labels; a dot at its end is fine.
+    /// Checks an FQDN address: it needs at least two labels and may end with a dot.
     private func domain(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if text.isEmpty { return issues.required(path) }
         let name = text.hasSuffix(".") ? String(text.dropLast()) : text

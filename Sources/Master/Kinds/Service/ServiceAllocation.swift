@@ -36,14 +36,14 @@ struct ServiceAllocation {
     /// The value of a record: the Service that owns it.
     private static func owner(_ service: JSON) -> [UInt8] { Array("\(service.namespace)/\(service.name)".utf8) }
 
-    /// The records that a Service holds in a view. A Service that names the address of another one does not hold its
-    /// record.
+    /// The keys of the allocation records that a Service holds. A record that another Service owns is left out, even if
+    /// this Service names its address or port.
     static func keys(of service: JSON, in view: KVView) -> Set<Key> {
         let owner = owner(service)
         return keys(of: service).filter { key in view.get(key).map { $0.value == owner } ?? true }
     }
 
-    /// The records of everything that a Service names.
+    /// The keys of the allocation records for all cluster IPs and node ports in a Service's spec.
     private static func keys(of service: JSON) -> Set<Key> {
         var keys = Set<Key>()
         for address in ServiceAddress.all(of: service) { keys.insert(addressKey(address)) }
@@ -73,8 +73,8 @@ struct ServiceAllocation {
             + objects(of: service, in: view) { held.contains($0) }
     }
 
-    /// Deletes the IPAddress objects of the Service's addresses whose record `isReleased`. One that a finalizer holds
-    /// stays: the control loops delete it as a user would.
+    /// Deletes the IPAddress objects of the released addresses. An object with a finalizer is left to the repair
+    /// controller, which deletes it through the API.
     private static func objects(of service: JSON, in view: KVView, _ isReleased: (Key) -> Bool) -> [Op] {
         ServiceAddress.all(of: service).filter { isReleased(addressKey($0)) }.compactMap { address in
             let key = objectKey(address)
@@ -115,7 +115,7 @@ extension ServiceAllocation {
         StoreKey.object(.ipAddresses, namespace: nil, name: address)
     }
 
-    /// One address for each family of the Service, in the same order.
+    /// Allocates or keeps one cluster IP for each of the Service's `ipFamilies`, in the same order.
     private mutating func clusterAddresses(_ held: Set<Key>) throws(StatusError) {
         var addresses = (service["spec", "clusterIPs"]?.elements ?? []).map { $0.string ?? "" }
         let families = (service["spec", "ipFamilies"]?.elements ?? []).compactMap {
@@ -167,7 +167,8 @@ extension ServiceAllocation {
         take(name, in: entry)
     }
 
-    /// An IPAddress object alone also keeps its address: a user may reserve one that way.
+    /// Whether an address has neither an allocation record nor an IPAddress object. A user can reserve an address by
+    /// creating only the object.
     private func isFreeAddress(_ address: String) -> Bool {
         isFree(Self.addressKey(address)) && view.get(Self.objectKey(address)) == nil
     }

@@ -52,7 +52,7 @@ struct ServiceKind: StoredKind {
             || (service["spec", "type"] == "ClusterIP" && !(service["spec", "externalIPs"]?.elements ?? []).isEmpty)
     }
 
-    /// A client that knows only `clusterIP` changed or cleared it: `clusterIPs` follows.
+    /// Updates `clusterIPs` if the client changed or cleared only `clusterIP`, as clients that know only that field do.
     private func normalize(_ service: inout JSON, _ old: JSON) {
         let address = service["spec", "clusterIP"]?.string ?? ""
         let had = old["spec", "clusterIP"]?.string ?? ""

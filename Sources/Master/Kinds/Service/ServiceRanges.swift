@@ -11,13 +11,14 @@ struct ServiceRanges {
         /// allocates from a range whose deletion has begun.
         var condition: Compare?
 
-        /// The first and the last address that a Service may have: neither the network's nor the broadcast address,
-        /// which only IPv4 has.
+        /// The offsets of the addresses that a Service may have. The network address is excluded, and for IPv4 also the
+        /// broadcast address.
         var hosts: ClosedRange<UInt64>? {
             range.size > 2 ? 1...(range.size - (range.isV4 ? 2 : 1)) : nil
         }
 
-        /// The lowest part is left to clients that choose an address themselves (KEP-3070).
+        /// The offset at which dynamic allocation starts. Lower addresses are preferably left to clients that choose
+        /// their own (KEP-3070).
         var firstDynamic: UInt64 {
             let band = min(max(16, range.size / 16), 256)
             return band + 2 < range.size ? band : 1
@@ -69,8 +70,8 @@ struct AddressSearch {
     /// Every address that is taken.
     let taken: () -> [IPAddress]
 
-    /// Looks at a few places of each range, which is enough unless all are nearly full. After that the cost grows with
-    /// the taken addresses, not with the size of the ranges.
+    /// Finds a free address. It first probes a few addresses in each range, which succeeds unless the ranges are nearly
+    /// full. It then lists the taken addresses, so the cost depends on their number and not on the size of the ranges.
     func run() -> (address: String, entry: ServiceRanges.Entry)? {
         for entry in entries {
             if let address = probe(entry) { return (address, entry) }

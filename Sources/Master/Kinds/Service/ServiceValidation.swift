@@ -142,7 +142,8 @@ struct ServiceValidation {
         }
     }
 
-    /// Workers redirect all traffic to these addresses to the Service, so `AddressRules` refuses local ones.
+    /// Checks `externalIPs`. Loopback and link-local addresses are rejected, because workers redirect all traffic for
+    /// these addresses to the Service.
     private func externalAddresses(_ issues: inout Issues) {
         let known = old?["spec", "externalIPs"]?.elements ?? []
         for (i, address) in (spec["externalIPs"]?.elements ?? []).enumerated() {

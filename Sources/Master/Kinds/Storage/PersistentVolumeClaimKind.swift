@@ -86,7 +86,8 @@ struct PersistentVolumeClaimKind: StoredKind {
         return rest
     }
 
-    /// The requested size may be reduced only to take back a growth that has not happened yet.
+    /// Checks a reduction of the requested size. It must stay above the current capacity, so it can only take back an
+    /// expansion that has not happened yet.
     private func size(_ spec: JSON, _ before: JSON, _ old: JSON, _ issues: inout Issues) {
         guard let wanted = Quantity(spec["resources", "requests", "storage"]),
             let had = Quantity(before["resources", "requests", "storage"]), wanted < had

@@ -15,7 +15,7 @@ struct PersistentVolumeKind: StoredKind {
         ]
     }
 
-    /// The server notes when the phase changed, unless the writer says it.
+    /// Sets `lastPhaseTransitionTime` when the phase changes, unless the client has set a new time.
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
         guard subresource == "status" else { return }
         let member = "lastPhaseTransitionTime"

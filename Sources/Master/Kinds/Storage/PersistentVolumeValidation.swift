@@ -4,7 +4,7 @@ import API
 import Objects
 
 struct PersistentVolumeValidation {
-    /// The volume's name: long names do not fit some drivers.
+    /// The volume's name, whose length the iSCSI source limits.
     var name: String
     /// Whether the spec is inside a VolumeAttachment, where it has only the fields that a driver needs to attach.
     var isInline: Bool

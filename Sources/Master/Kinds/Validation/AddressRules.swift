@@ -40,7 +40,7 @@ enum AddressRules {
         ]
     }
 
-    /// An address that traffic is sent to.
+    /// Checks an address that traffic is sent to, such as an endpoint or an external IP.
     static func destination(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if IPAddress(text) == nil && IPAddress(withoutLeadingZeros(text)) == nil {
             return issues.invalid(path, .string(text), "must be a valid IP address")

@@ -2,7 +2,7 @@
 import API
 import Objects
 
-/// Conditions of the shape that newer kinds share: with a reason, a time and the generation that they are about.
+/// Validates conditions that have a reason, a transition time and an `observedGeneration`.
 enum ConditionValidation {
     static func check(_ conditions: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var types = Set<String>()

@@ -1,6 +1,6 @@
-// Checks `metadata` of every kind: names, labels, annotations, owner references, finalizers, and members that an update
-// may not change. Fills in members of the stored object that the client of an update left out. It never sets names,
-// uids or timestamps of a new object: the API server does.
+// Validates the `metadata` of every kind: names, labels, annotations, owner references, finalizers, and the fields that
+// an update may not change. On an update it also fills in omitted fields from the stored object. The name, UID and
+// timestamps of a new object are set by the API server, not here.
 import API
 import Objects
 

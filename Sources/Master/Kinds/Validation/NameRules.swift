@@ -26,7 +26,7 @@ extension Names {
     static let addressText = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
     static let cidrText = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 
-    /// A DNS label; for a valid subdomain the only problem reported is its dots.
+    /// Checks a DNS label. If the name is a valid subdomain, the message says only that it must not contain dots.
     static func label(_ name: String) -> [String] {
         let problems = dnsLabel(name)
         guard !problems.isEmpty, name.contains("."), dnsSubdomain(name).isEmpty else { return problems }

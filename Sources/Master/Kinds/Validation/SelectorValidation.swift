@@ -61,7 +61,7 @@ package enum Selectors {
         return issues.isEmpty
     }
 
-    /// A selector in an error's text: Kubernetes' order of members, labels by name.
+    /// A selector as error messages show it, with Kubernetes' field order and sorted labels.
     static func printed(_ selector: JSON?) -> JSON? {
         guard let selector, selector.object != nil else { return selector }
         var shown: JSON = [:]

@@ -7,7 +7,8 @@ struct DeploymentKind: StoredKind {
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
 
-    /// Upstream counts a change of annotations too, since rollouts are recorded in them.
+    /// Whether the spec or the annotations have changed. Annotations count as in Kubernetes, because they are copied to
+    /// the ReplicaSets.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
         new["spec"] != old["spec"] || new.annotations != old.annotations
     }

@@ -39,7 +39,7 @@ enum WorkloadValidation {
         }
     }
 
-    /// A whole number at or above zero, or a percentage.
+    /// Checks that a value is a non-negative integer or a percentage.
     static func numberOrPercent(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let text = value?.string {
             if percent(text) == nil {
@@ -70,7 +70,7 @@ enum WorkloadValidation {
         if let text = value?.string { (percent(text) ?? Int(text) ?? 0) == 0 } else { (value?.int ?? 0) == 0 }
     }
 
-    /// A rolling update in an error's text.
+    /// A `rollingUpdate` as error messages show it.
     static func printed(_ rolling: JSON) -> JSON {
         ["MaxUnavailable": rolling["maxUnavailable"] ?? 0, "MaxSurge": rolling["maxSurge"] ?? 0]
     }
