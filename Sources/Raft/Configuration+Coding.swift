@@ -1,8 +1,8 @@
 // Binary encoding of a Raft configuration. It uses the oldest of three format versions that can express the value.
 
 extension Configuration {
-    /// A format version, then lists of (count, ids), little-endian: voters, outgoing, learners; from version 2 on the
-    /// former members; from version 3 on the witness, as a list of one.
+    /// Encodes a format version, then little-endian lists of (count, IDs): voters, outgoing voters and learners.
+    /// Version 2 adds the former members, and version 3 adds the witness as a list of one.
     package func encode() -> [UInt8] {
         var lists = [voters, outgoing, learners]
         if !former.isEmpty || witness != nil { lists.append(former) }

@@ -5,14 +5,14 @@
 /// The members of a cluster at one log index.
 package struct Configuration: Hashable, Sendable {
     package private(set) var voters: [PeerID]
-    /// The voters before a change that is still in its joint phase; else empty.
+    /// The voters from before a change that is still in its joint phase. Empty at all other times.
     package private(set) var outgoing: [PeerID]
-    /// Learners receive the log and do not vote. One that is also in `outgoing` votes until the joint phase ends.
+    /// Learners receive the log and do not vote. A learner that is also in `outgoing` votes until the joint phase ends.
     package private(set) var learners: [PeerID]
     /// The member that votes but stores no commands and never leads. It is also in `voters` or `learners`.
     package private(set) var witness: PeerID?
-    /// Members that left, in the order of leaving. Their IDs are never accepted again: a late message of the first
-    /// owner would count for the second.
+    /// The members that have left, oldest first. Their IDs are never accepted again, because a late message from the
+    /// old member would be mistaken for one from the new member.
     package internal(set) var former: [PeerID] = []
 
     package static let peersMax = 64
@@ -20,11 +20,11 @@ package struct Configuration: Hashable, Sendable {
     /// transit.
     package static let formerMax = 255
 
-    /// The minimum number of data voters in a cluster with a witness. With only one, a witness would just make
-    /// majorities harder to reach.
+    /// The minimum number of voters with data in a cluster that has a witness. With a single such voter, a witness
+    /// would only make a majority harder to reach.
     package static let dataVotersMin = 2
 
-    /// `witness` is ignored unless it is one of these peers.
+    /// Sorts the lists and removes duplicates. `witness` is ignored unless it is in one of the lists.
     package init(voters: [PeerID], outgoing: [PeerID] = [], learners: [PeerID] = [], witness: PeerID? = nil) {
         self.voters = Configuration.ordered(voters)
         self.outgoing = Configuration.ordered(outgoing)
@@ -38,7 +38,7 @@ package struct Configuration: Hashable, Sendable {
     package var isJoint: Bool { !outgoing.isEmpty }
     package func isVoter(_ peer: PeerID) -> Bool { voters.contains(peer) || outgoing.contains(peer) }
     private func contains(_ peer: PeerID?) -> Bool { peer.map { contains($0) } ?? false }
-    /// The voters, also outgoing ones, that have the data and may lead.
+    /// The voters that store data and may lead, including outgoing voters: all voters except the witness.
     package var dataVoters: [PeerID] { allVoters.filter { $0 != witness } }
     /// This configuration without the witness.
     package var withData: Configuration {
@@ -51,7 +51,7 @@ package struct Configuration: Hashable, Sendable {
     package var peers: [PeerID] { Configuration.ordered(voters + outgoing + learners) }
     package var allVoters: [PeerID] { Configuration.ordered(voters + outgoing) }
 
-    /// This configuration as the successor of `previous`, whose missing members are added to `former`.
+    /// Returns this configuration as the successor of `previous`: the members that it drops are added to `former`.
     func following(_ previous: Configuration) -> Configuration {
         var next = self
         next.former = previous.former.filter { !contains($0) } + previous.peers.filter { !contains($0) }
@@ -66,11 +66,11 @@ package struct Configuration: Hashable, Sendable {
     }
 }
 
-/// How a vote stands.
+/// The current result of an election.
 package enum VoteOutcome: Sendable, Hashable { case won, lost, pending }
 
 extension Configuration {
-    /// The outcome of a vote; `ballot` gives a peer's answer, nil while there is none.
+    /// Counts the votes. `ballot` returns a peer's answer, or nil if the peer has not answered yet.
     package func outcome(_ ballot: (PeerID) -> Bool?) -> VoteOutcome {
         let first = Configuration.outcome(of: voters, ballot)
         guard isJoint else { return first }
@@ -93,7 +93,7 @@ extension Configuration {
         return refused > voters.count - quorum ? .lost : .pending
     }
 
-    /// The greatest value that a quorum has reached; nil without voters.
+    /// Returns the greatest value that a quorum has reached, for example a log index. Nil if there are no voters.
     package func reached<Value: Comparable>(_ value: (PeerID) -> Value) -> Value? {
         guard let first = Configuration.reached(by: voters, value) else { return nil }
         guard isJoint, let second = Configuration.reached(by: outgoing, value) else { return first }

@@ -16,7 +16,7 @@ package struct Entry: Hashable, Sendable {
     package var index: LogIndex
     package var kind: Kind
     package var data: [UInt8]
-    /// The term in which the proposer led; see `isFenced`.
+    /// The leader's term at the time when the command was proposed; nil for an unconditional entry. See `isFenced`.
     package var fence: Term?
 
     package init(term: Term, index: LogIndex, kind: Kind = .normal, data: [UInt8] = [], fence: Term? = nil) {
@@ -34,7 +34,7 @@ package struct Entry: Hashable, Sendable {
         return fence != term
     }
 
-    /// The entry as a witness stores it: index and term without the command; configurations complete.
+    /// The entry as a witness stores it: a command loses its bytes, and other kinds of entries stay complete.
     package var stripped: Entry { kind == .normal ? Entry(term: term, index: index, kind: .stripped) : self }
 
     /// The size that counts against limits: the data plus a fixed overhead.
@@ -52,7 +52,7 @@ package struct Proposal: Hashable, Sendable {
     }
 }
 
-/// Names an entry: no two logs hold different entries under one id (Log Matching, Raft §5.3).
+/// Identifies an entry. No two logs hold different entries with the same ID (Log Matching, Raft §5.3).
 package struct EntryID: Hashable, Sendable {
     package var index: LogIndex
     package var term: Term

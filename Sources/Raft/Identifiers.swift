@@ -1,6 +1,6 @@
-// The counters and names of Raft as distinct types, so that an index is never passed where a term is meant.
-// They count up only. Arithmetic wraps instead of trapping: values also come from other peers, and `Message.isSane`
-// refuses what is beyond `counterMax` before it is used.
+// Raft's counters and IDs. Each is a distinct type, so that an index is never passed where a term is meant. Arithmetic
+// wraps instead of trapping, because values also come from other peers. `Message.isSane` rejects a value above
+// `counterMax` before it is used.
 
 /// The greatest term or index that a message may have; additions to it cannot wrap.
 package let counterMax: UInt64 = 1 << 62
@@ -32,7 +32,7 @@ package struct LogIndex: RawRepresentable, Hashable, Comparable, Sendable, Custo
     package var description: String { String(rawValue) }
 }
 
-/// A Raft member. Never reused within one cluster.
+/// The ID of a Raft member. It is never reused within a cluster.
 package struct PeerID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -41,14 +41,14 @@ package struct PeerID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     package var description: String { String(rawValue) }
 }
 
-/// Names one durable write that the shell was asked for; counts up within one boot.
+/// Identifies one `Save`. The IDs increase while the process runs, and begin again after a restart.
 package struct SaveID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     package static func < (left: SaveID, right: SaveID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Names a linearizable read; chosen by the shell, unique within one boot.
+/// Identifies a linearizable read. The shell chooses an ID that is unique while the process runs.
 package struct ReadID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -8,9 +8,9 @@ struct Log: Sendable {
     private var entries: [Entry]
     /// The index up to which the log survives a crash.
     private(set) var durable: LogIndex
-    /// The index up to which entries were put into a `Save`.
+    /// The index up to which entries were handed to storage in a `Save`.
     private(set) var handed: LogIndex
-    /// The cost of all entries.
+    /// The sum of `Entry.cost` over all entries.
     private(set) var bytes: Int
 
     init(base: EntryID, entries: [Entry]) {
@@ -34,7 +34,8 @@ struct Log: Sendable {
 
     func entry(at index: LogIndex) -> Entry? { offset(of: index).map { entries[$0] } }
 
-    /// Entries from `first` on, up to `last`, within limits, but at least one where there is one.
+    /// Returns the entries from `first` through `last`, as far as the limits allow. The first entry is returned even if
+    /// it exceeds `bytesMax`.
     func slice(
         from first: LogIndex, through last: LogIndex? = nil, countMax: Int = .max, bytesMax: Int = .max
     ) -> [Entry] {
@@ -83,7 +84,7 @@ extension Log {
         handed = min(handed, index.previous)
     }
 
-    /// Drops the entries up to `index`, which must be held.
+    /// Drops the entries up to `index`. Does nothing if the log does not contain that index.
     mutating func compact(to index: LogIndex) {
         guard let term = term(at: index), index > base.index else { return }
         let count = Int(index.distance(after: base.index))
@@ -92,19 +93,20 @@ extension Log {
         base = EntryID(index: index, term: term)
     }
 
-    /// Begins again after a snapshot that is not durable yet.
+    /// Empties the log, so that it continues after a snapshot. The snapshot need not be durable yet.
     mutating func reset(to snapshot: EntryID) {
         self = Log(base: snapshot, entries: [])
     }
 
-    /// Drops the entries up to `id`, which is held and safe elsewhere.
+    /// Drops the entries up to `id`, which is in this log, because a received snapshot covers them. They need no saving
+    /// any more.
     mutating func rebase(to id: EntryID) {
         compact(to: id.index)
         handed = max(handed, id.index)
         durable = max(durable, id.index)
     }
 
-    /// The entries that no `Save` has carried yet.
+    /// Returns the entries that were not in any `Save` yet, and marks them as handed to storage.
     mutating func takeUnsaved() -> [Entry] {
         defer { handed = last.index }
         return slice(from: handed.next)

@@ -1,7 +1,8 @@
 // The Raft messages between peers. The transport may lose, repeat, delay and reorder them. A received message may be
 // malformed, so `isSane` is checked first.
 
-/// One message between two peers, in the sender's term (for a PreVote: the term that the sender would campaign in).
+/// A message between two peers. `term` is the sender's term. In a pre-vote request and its grant, it is the term in
+/// which the candidate would campaign.
 package struct Message: Hashable, Sendable {
     package var from: PeerID
     package var to: PeerID
@@ -28,20 +29,20 @@ package struct Message: Hashable, Sendable {
         /// response echoes `round` (ReadIndex).
         case heartbeat(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
-        /// News of the commit index between heartbeats; not answered.
+        /// Announces a new commit index between heartbeats. It has no response.
         case commit(LogIndex)
-        /// A follower asks for a read index; `context` is fresh each time it is sent.
+        /// A follower asks for a read index. Each request has a new `context`, which the response echoes.
         case readIndex(context: UInt64)
         case readIndexResponse(context: UInt64, index: LogIndex)
-        /// Represents a whole snapshot. The sending shell streams its state in chunks. The receiving shell steps this
-        /// message when it has them all, with the metadata of the state that was really sent (never older than
-        /// requested).
+        /// Stands for a whole snapshot. The sending shell streams its state in chunks. When the receiving shell has all
+        /// chunks, it passes this message to `step`. The metadata then describes the state that was really sent, which
+        /// may be newer than the requested one.
         case installSnapshot(SnapshotMetadata)
-        /// The leader hands over: campaign at once.
+        /// Tells the receiver to campaign at once, because the leader is transferring leadership to it.
         case timeoutNow
     }
 
-    /// Entries to be put after `previous`.
+    /// The AppendEntries request: the receiver appends `entries` after the entry `previous`.
     package struct Append: Hashable, Sendable {
         package var previous: EntryID
         package var entries: [Entry]
@@ -53,13 +54,13 @@ package struct Message: Hashable, Sendable {
         }
     }
 
-    /// The response to an append. `index` is the last durable entry or, with a rejection, the `previous` that did not
-    /// match.
+    /// The response to an append. On success, `index` is the last entry that the follower has durably stored. In a
+    /// rejection, it is the index of the `previous` entry that did not match.
     package struct AppendResponse: Hashable, Sendable {
         package var index: LogIndex
         /// For a rejection: the last entry at which the logs can still agree, where the leader should try next.
         package var rejection: EntryID?
-        /// The sender's log was damaged and is being fetched again: its acknowledgements do not count yet.
+        /// The sender has lost log entries and is fetching them again, so its acknowledgements do not count yet.
         package var isAmnesiac: Bool
         package init(index: LogIndex, rejection: EntryID? = nil, isAmnesiac: Bool = false) {
             self.index = index
@@ -69,7 +70,7 @@ package struct Message: Hashable, Sendable {
     }
 }
 
-/// The entries that a snapshot covers: all up to `index`, with the members at that index.
+/// Describes a snapshot: the last entry that it covers, and the members at that entry.
 package struct SnapshotMetadata: Hashable, Sendable {
     package var index: LogIndex
     package var term: Term

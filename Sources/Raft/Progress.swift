@@ -4,26 +4,28 @@
 /// One follower, as its leader sees it.
 struct Progress: Sendable {
     enum State: Sendable, Equatable {
-        /// The place where the logs agree is not known; one message per answer or heartbeat.
+        /// The leader does not know where the logs match. It sends one append, then waits for its response or for a
+        /// heartbeat response.
         case probe(isSent: Bool)
-        /// Optimistic: `next` moves on as entries are sent.
+        /// The logs match. The leader advances `next` as it sends entries, without waiting for responses.
         case replicate(Inflights)
-        /// The shell streams a snapshot of at least `pending`.
+        /// The shell is streaming a snapshot that covers at least the index `pending`.
         case snapshot(pending: LogIndex)
     }
     let id: PeerID
     /// The index up to which the peer has acknowledged entries as durable.
     var match = LogIndex.zero
-    /// The first index that is sent next.
+    /// The index of the next entry to send.
     var next: LogIndex
     var state = State.probe(isSent: false)
     /// Whether the peer is a witness, which stores no commands. Stays set while the peer is being removed.
     var isWitness = false
     /// Whether the peer was heard from since the last quorum check.
     var isActive: Bool
-    /// The latest ReadIndex round that it answered.
+    /// The latest ReadIndex round that the peer has answered.
     var round: UInt64 = 0
-    /// The follower promised neither to campaign nor to vote for another peer before the leader's clock shows this.
+    /// The time on the leader's clock until which the follower has promised not to campaign or to vote for another
+    /// peer. Used for lease reads.
     var promisedUntil = Int64.min
     /// The commit index that was last sent to this peer.
     var commitSent = LogIndex.zero
@@ -33,7 +35,7 @@ struct Progress: Sendable {
     var askedTick: UInt64?
     /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
-    /// `LeaderState.elapsed` when it was last heard from.
+    /// The value of `LeaderState.elapsed` when the peer was last heard from.
     var heardAt = 0
     /// The ticks in which the peer acknowledged nothing new although entries were outstanding.
     var waitingTicks = 0
@@ -44,7 +46,7 @@ struct Progress: Sendable {
         self.isActive = isActive
     }
 
-    /// The index that counts for commits.
+    /// The index that counts toward the commit quorum: `match`, or zero while the peer's log is damaged.
     var counted: LogIndex { isAmnesiac ? .zero : match }
 
     var isReplicating: Bool {
@@ -54,12 +56,13 @@ struct Progress: Sendable {
 }
 
 extension Progress {
+    /// Switches to probing, starting at `index` but not before the first unacknowledged entry.
     mutating func probe(from index: LogIndex, isSent: Bool = false) {
         next = max(index, match.next)
         state = .probe(isSent: isSent)
     }
 
-    /// Entries up to `index` are acknowledged.
+    /// Records that the peer has acknowledged the entries up to `index`. `base` is the leader's last compacted index.
     mutating func accept(_ index: LogIndex, base: LogIndex) {
         if index > match { waitingTicks = 0 }
         match = max(match, index)
@@ -70,6 +73,7 @@ extension Progress {
             // An index below the probed one answers an older message, for example the first of two snapshots.
             if hasAll { state = .replicate(Inflights()) }
         case .replicate(var inflights):
+            // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
             state = .probe(isSent: true)
             inflights.free(through: index)
             state = .replicate(inflights)
@@ -78,8 +82,8 @@ extension Progress {
         }
     }
 
-    /// Handles a rejected append: `index` did not match, and the logs can agree up to `hint`. A late answer changes
-    /// nothing. After an answer with nothing new, the next probe waits for the next heartbeat.
+    /// Handles a rejected append: the entry at `index` did not match, and the logs may match up to `hint`. A stale
+    /// rejection changes nothing. If the rejection gives no new information, the next probe waits for a heartbeat.
     mutating func reject(_ index: LogIndex, hint: LogIndex, isAmnesiac: Bool, committed: LogIndex) {
         if isAmnesiac && hint < match { match = .zero }
         switch state {
@@ -89,8 +93,8 @@ extension Progress {
             probe(from: min(index, hint.next))
         case .probe:
             guard index == next.previous else { return }
-            // The follower lost entries that it had acknowledged: they count no more. `match` keeps committed ones, so
-            // that heartbeats name their index until the follower reports the loss (`isAmnesiac`).
+            // The follower lost entries that it had acknowledged, so they no longer count. `match` still covers the
+            // committed entries: heartbeats then carry their index until the follower notices and reports the loss.
             if index == match && hint < match { match = min(match, committed) }
             let last = next
             probe(from: min(index, hint.next), isSent: true)
@@ -106,6 +110,7 @@ struct Inflights: Sendable, Equatable {
         var bytes: Int
     }
     private var flights: [Flight] = []
+    /// The position in `flights` of the oldest unacknowledged append.
     private var head = 0
     private(set) var bytes = 0
 

@@ -13,7 +13,7 @@ extension RaftCore {
         }
     }
 
-    /// A log at least as long as ours (Raft §5.4.1).
+    /// Whether a candidate whose log ends with `last` is at least as up to date as this peer (Raft §5.4.1).
     private func isUpToDate(_ last: EntryID) -> Bool {
         let own = log.last
         return last.term > own.term || (last.term == own.term && last.index >= own.index)
@@ -33,18 +33,18 @@ extension RaftCore {
         }
     }
 
-    /// This peer has entries that the candidate lacks, so the candidate cannot win. A peer whose state is not loaded
-    /// normally lets others campaign first. Now it campaigns at the next tick, brings them up to date and transfers
-    /// leadership.
+    /// Makes a peer without a usable state campaign at the next tick, although such a peer normally lets others go
+    /// first. It has entries that the candidate lacks, so the candidate cannot win. Once elected, this peer brings the
+    /// others up to date and transfers leadership.
     private mutating func leadInstead() {
         guard isApplyingSuspended, leader == nil else { return }
         campaignsSkipped = Self.campaignsSkippedMax
         electionElapsed = max(electionElapsed, electionTimeout + patience)
     }
 
-    /// Two peers that ask for pre-votes at the same time would grant each other's, then both campaign and vote for
-    /// themselves. The peer with the shorter log, or with the greater ID, lets the other go first and asks again if
-    /// that fails.
+    /// Whether this pre-candidate lets `other` go first, which it does if it has the shorter log or, with equal logs,
+    /// the greater ID. Otherwise two simultaneous pre-candidates would grant each other's pre-votes and then split the
+    /// vote.
     private func yields(to other: PeerID, _ last: EntryID) -> Bool {
         configuration.isVoter(other) && (last != log.last || other < id)
     }
@@ -84,8 +84,9 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// True for a voter, and for a removed one until its removal is committed: its log may be the only one that is long
-    /// enough to commit that (Raft thesis §4.2.2). Its own vote counts only in configurations where it is a voter.
+    /// True for a voter. A removed voter still counts until its removal is committed, because its log may be the only
+    /// one that contains the removal (Raft thesis §4.2.2). Its own vote counts only in a configuration in which it is a
+    /// voter.
     private var isVoter: Bool {
         configuration.isVoter(id) || configuration(at: commitIndex)?.isVoter(id) == true
     }
@@ -110,15 +111,16 @@ extension RaftCore {
         }
     }
 
-    /// Requests and answers may be lost, or wait behind lost ones: a campaign that asked once would fail together with
-    /// a single message.
+    /// Repeats the vote or pre-vote request to each voter that has not answered. Otherwise a single lost message could
+    /// make the campaign fail.
     mutating func askVotersAgain() {
         switch role {
         case .preCandidate(let ballot):
             for peer in configuration.allVoters where peer != id && ballot.answers[peer] == nil {
                 outbox.append(Message(from: id, to: peer, term: term.next, .preVote(last: log.last)))
             }
-        // Its own vote is counted once it is durable, and with it the log that the requests name.
+        // The candidate's own vote is counted only once it is durable. By then the log end in the requests is durable
+        // too.
         case .candidate(let ballot) where ballot.answers[id] != nil:
             for peer in configuration.allVoters where peer != id && ballot.answers[peer] == nil {
                 send(to: peer, .vote(last: log.last, isTransfer: ballot.isTransfer))
@@ -127,8 +129,8 @@ extension RaftCore {
         }
     }
 
-    /// A peer that may not campaign gives up its silent leader: leader stickiness would make it refuse the other
-    /// candidates.
+    /// Forgets the silent leader, on a peer that does not campaign itself. Otherwise leader stickiness would make the
+    /// peer refuse other candidates.
     private mutating func loseLeader() {
         if case .follower(let state) = role, state.leader != nil {
             becomeFollower(term: term, leader: nil, keepsTimer: true)
@@ -137,15 +139,16 @@ extension RaftCore {
 
     private static var campaignsSkippedMax: Int { 3 }
 
-    /// A peer whose state is wrong or not read yet skips some election timeouts, so that another peer leads if one can.
+    /// Returns true if this peer skips this election timeout. A peer whose state is wrong or not loaded yet skips a
+    /// few, so that another peer leads if possible.
     private mutating func letsOthersTry() -> Bool {
         guard isApplyingSuspended, campaignsSkipped < Self.campaignsSkippedMax else { return false }
         campaignsSkipped += 1
         return true
     }
 
-    /// Asks for votes. The requests and its own vote wait until term, vote and log are durable: otherwise this peer
-    /// could restart with a shorter log and win by answers to the requests that it sent before.
+    /// Starts an election. The vote requests and the candidate's own vote wait until term, vote and log are durable.
+    /// Otherwise this peer could restart with a shorter log and win with responses to its earlier requests.
     mutating func campaign(isTransfer: Bool) {
         failReads()
         resetElectionTimer()
@@ -160,14 +163,15 @@ extension RaftCore {
         }
     }
 
-    /// After several failed campaigns the election timeout grows, because voters answer only after their disks have
-    /// saved the vote.
+    /// Doubles the election timeout after repeated failed campaigns, up to 8 times its length. Slow disks may be the
+    /// cause, because voters answer only after they have saved their vote.
     private mutating func waitLonger() {
         electionTimeout <<= min(3, max(0, fruitless - 2))
         fruitless += 1
     }
 
-    /// Follows; a later term is adopted. `keepsTimer`: a lost campaign does not postpone the next one.
+    /// Becomes a follower, and adopts `newTerm` if it is later. With `keepsTimer` the election timer keeps running, so
+    /// that a lost campaign does not postpone the next one.
     mutating func becomeFollower(term newTerm: Term, leader: PeerID?, keepsTimer: Bool = false) {
         if newTerm > term {
             hardTerm = newTerm
@@ -211,8 +215,9 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// The connection to a peer was reset *and* a new one refused: its process is gone. If it led, leader stickiness
-    /// ends, and the voters campaign one after the other by rank, without waiting for a timeout.
+    /// Reports that the connection to a peer was reset *and* a new one was refused, so its process is gone. This is the
+    /// connection-loss hint. If that peer was the leader, leader stickiness ends, and the voters campaign in the order
+    /// of their IDs without waiting for the election timeout.
     package mutating func connectionLost(to peer: PeerID) {
         guard fault == nil else { return }
         if isLeader {
@@ -226,14 +231,16 @@ extension RaftCore {
         scheduleHint(without: peer)
     }
 
+    /// Schedules this peer's campaign by its rank among the remaining voters with data: the first campaigns now, the
+    /// second after one tick, and so on.
     private mutating func scheduleHint(without lost: PeerID) {
         let others = configuration.dataVoters.filter { $0 != lost }
         guard let rank = others.firstIndex(of: id) else { return }
         if rank == 0 { campaignByHint() } else { hintDelay = rank }
     }
 
-    /// Asks for pre-votes, and again after a delay that differs from peer to peer. After eight attempts only the
-    /// election timeout counts.
+    /// Asks for pre-votes and schedules a retry, with a delay that differs from peer to peer. After eight attempts only
+    /// the election timeout starts campaigns.
     mutating func campaignByHint() {
         let voters = configuration.allVoters
         hintAttempts += 1

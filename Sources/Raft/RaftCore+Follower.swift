@@ -15,7 +15,8 @@ extension RaftCore {
         }
     }
 
-    /// The sender leads this term. False when it cannot be.
+    /// Accepts `leader` as the leader of this term and restarts the election timer. Returns false if this peer leads
+    /// itself or already follows another peer in this term.
     private mutating func follow(_ leader: PeerID) -> Bool {
         switch role {
         case .leader: return false
@@ -29,9 +30,9 @@ extension RaftCore {
         return true
     }
 
-    /// The commit index from a heartbeat is never beyond the entries that this peer acknowledged in this term. If its
-    /// log is shorter, its disk holds an older copy: the log counts as damaged until the lost entries are fetched
-    /// again.
+    /// Adopts the commit index from a heartbeat or commit message. That index is never beyond the entries that this
+    /// peer acknowledged in this term. So if the log is shorter, the disk holds an old copy, and the log counts as
+    /// damaged until the lost entries are fetched again.
     private mutating func learnCommit(_ index: LogIndex) {
         guard voteMark == nil else { return }
         guard index <= log.last.index else { return voteMark = index }
@@ -75,13 +76,12 @@ extension RaftCore {
         sendWhenSaved(to: leader, .appendResponse(.init(index: index, isAmnesiac: isAmnesiac)))
     }
 
-    /// The leader believes that this peer holds entries which it lost.
+    /// Tells the leader that this peer has lost entries which it had acknowledged.
     private mutating func admitLoss(_ index: LogIndex, to leader: PeerID) {
         send(to: leader, .appendResponse(.init(index: index, rejection: log.last, isAmnesiac: true)))
     }
 
-    /// Names the last entry on which the logs can still agree: its index is in this log, its term not after the
-    /// leader's.
+    /// Rejects an append. The response includes a hint: the last entry of this log that may still match the leader's.
     private mutating func reject(_ previous: EntryID, to leader: PeerID) {
         let hint = agreement(notAfter: min(previous.index, log.last.index), term: previous.term)
         send(to: leader, .appendResponse(.init(index: previous.index, rejection: hint, isAmnesiac: isAmnesiac)))
@@ -119,6 +119,7 @@ extension RaftCore {
         recallAmnesia()
     }
 
+    /// Lets this peer vote again once it has caught up after losing entries or its disk (see `isAmnesiac`).
     mutating func recallAmnesia() {
         if let mark = voteMark, commitIndex >= mark { voteMark = nil }
         // The leader committed an entry of its own term without counting this peer, so the log up to there includes

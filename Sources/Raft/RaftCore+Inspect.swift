@@ -1,10 +1,10 @@
-// Read-only views for tests, the simulator and `status`.
+// Read-only views of `RaftCore` for tests, the simulator and status reports.
 
 extension RaftCore {
     /// The entry at an index; nil when it is compacted or does not exist.
     package func entry(at index: LogIndex) -> Entry? { log.entry(at: index) }
 
-    /// The term at an index, also of the compaction point itself.
+    /// The term of the entry at an index. The last compacted entry still has a term.
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
     /// Hands every entry after `index` to `body`, in order.
@@ -22,7 +22,7 @@ extension RaftCore {
         }
     }
 
-    /// The clock units for which a promise still binds this peer neither to campaign nor to vote.
+    /// The remaining time, in clock units, of this peer's lease promise not to campaign or vote.
     package var boundUnits: Int64 { promiseLeft }
 
     /// The state that must be durable.
@@ -59,7 +59,7 @@ extension RaftCore {
         return state.transfer?.target
     }
 
-    /// The first broken local invariant in words; nil when all hold.
+    /// A description of the first local invariant that is broken; nil if all hold.
     package var brokenInvariant: String? {
         if let fault { return fault }
         let order = [("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)]

@@ -2,8 +2,8 @@
 // `takeReady`, so that everything queued since the last one goes out as one batch.
 
 extension RaftCore {
-    /// Appends all of the commands or none of them. They are committed when they come back in `Ready.committed` with
-    /// this term.
+    /// Appends all of the commands, or throws and appends none. A command has been committed when its entry appears in
+    /// `Ready.committed` with the returned index and term.
     package mutating func propose(_ proposals: [Proposal]) throws(ProposeRefusal) -> Appended {
         guard isLeader, fault == nil else { throw .notLeader(leader) }
         guard leading.transfer == nil else { throw .transferring }
@@ -21,6 +21,7 @@ extension RaftCore {
         return Appended(term: term, first: first, last: log.last.index)
     }
 
+    /// Appends an entry that this leader created.
     mutating func appendOwn(_ entry: Entry) {
         leading.uncommittedBytes += entry.cost
         appendToLog(entry)
@@ -55,8 +56,8 @@ extension RaftCore {
         finishTransfer()
     }
 
-    /// The last place where a follower's log can agree with this one, given its hint; before `base` when a snapshot is
-    /// needed.
+    /// Returns the last index at which a follower's log may match the leader's, given the hint in its rejection. The
+    /// result is below `log.base` if the follower needs a snapshot.
     private func agreement(with hint: EntryID) -> LogIndex {
         var index = min(hint.index, log.last.index)
         while index >= log.base.index, index > .zero, let here = log.term(at: index), here > hint.term {
@@ -75,8 +76,8 @@ extension RaftCore {
         guard isLeader, mayAsk(at: position) else { return }
         switch leading.progress[position].state {
         case .probe: leading.progress[position].state = .probe(isSent: false)
-        // A peer with a damaged log ignores the commit index of heartbeats; it learns it from appends, which name an
-        // entry.
+        // A peer with a damaged log ignores the commit index in heartbeats. It needs an append, which also identifies
+        // an entry.
         case .replicate where leading.progress[position].match < last || leading.progress[position].isAmnesiac:
             askAgain(at: position)
         case .replicate, .snapshot: return
@@ -84,7 +85,8 @@ extension RaftCore {
         leading.progress[position].askedTick = ticks
     }
 
-    /// True at most once per heartbeat interval, give or take a tick: read rounds bring many more answers than that.
+    /// Whether the leader may probe this follower again. That is allowed about once per heartbeat interval, because
+    /// read rounds cause many more heartbeat responses.
     private func mayAsk(at position: Int) -> Bool {
         guard let asked = leading.progress[position].askedTick else { return true }
         return ticks &- asked + 1 >= UInt64(settings.heartbeatTicks)
@@ -170,6 +172,7 @@ extension RaftCore {
         leading.progress[position].commitSent = max(leading.progress[position].commitSent, min(commitIndex, last))
         switch leading.progress[position].state {
         case .replicate(var inflights):
+            // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
             leading.progress[position].state = .probe(isSent: true)
             inflights.add(last: last, bytes: entries.reduce(0) { $0 + $1.cost })
             leading.progress[position].state = .replicate(inflights)
@@ -202,7 +205,7 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// The transport dropped messages to this peer: entries sent to it may be lost.
+    /// Reports that the transport dropped messages to this peer. The leader goes back to probing it.
     package mutating func peerUnreachable(_ peer: PeerID) {
         guard isLeader, let position = leading.position(of: peer), leading.progress[position].isReplicating else {
             return

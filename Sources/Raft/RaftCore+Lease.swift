@@ -1,17 +1,18 @@
-// Reads by lease (Raft thesis §6.4.1), off by default. With each heartbeat a leader asks its followers for a promise:
-// neither to campaign nor to vote for another peer for `electionTicksMin` of their time. While the promises of a quorum
-// hold, no other peer can be elected, so no other leader can commit anything newer. The lease counts from the moment of
-// asking, on the leader's clock, and ends early: by the drift between clocks, and by the time that a follower may count
-// too much.
+// Lease reads (Raft thesis §6.4.1), which are off by default. With each heartbeat the leader asks its followers for a
+// promise not to campaign or to vote for another peer for `electionTicksMin` ticks. While the promises of a quorum
+// hold, no other leader can be elected, so the leader can serve reads without asking anyone. The lease starts when the
+// leader sends the heartbeat. It is shorter than the promises, to allow for clock drift (`leaseDriftPercent`) and for a
+// follower that counts its promise down too early (`leaseMarginTicks`).
 //
-// Invariants: a later term, a lost pre-vote or a restart does not end a promise. A leader that has asked a peer to
-// campaign relies on no promise for the rest of its term. A lease serves a read only if the shell has reported its
-// clock since the read was taken, so that a pause in between is noticed. Safety depends on the reported clock alone,
-// not on ticks.
+// Invariants:
+// - A later term, a lost pre-vote or a restart does not end a promise.
+// - A leader that has asked a peer to campaign relies on no promise for the rest of its term.
+// - A lease serves a read only if the shell reported its clock after the read arrived, so that a pause is noticed.
+// - Safety depends on the reported clock alone, not on ticks.
 
-/// The `round` of heartbeats and their answers: its number in the low 46 bits; above them the length of the requested
-/// promise in clock units (0: none); the top bit says that the promise is given. A peer without lease support returns
-/// the value unchanged, and thereby gives no promise.
+/// The bit layout of `round` in heartbeats and their responses. The low 46 bits hold the round's number. The next 16
+/// bits hold the length of the requested promise in clock units, or 0 if none is requested. A follower sets the top bit
+/// to give the promise. A peer without lease support echoes the value, and so gives no promise.
 package enum ReadRound {
     private static let numberBits: UInt64 = 46
     private static let given: UInt64 = 1 << 63
@@ -25,7 +26,7 @@ package enum ReadRound {
     }
 }
 
-/// Counts of lease events, for `status` and the simulator.
+/// Counters of lease events, for status reports and the simulator.
 package struct LeaseFigures: Hashable, Sendable {
     /// The reads that were answered without a round of heartbeats.
     package var reads: UInt64 = 0
@@ -33,7 +34,7 @@ package struct LeaseFigures: Hashable, Sendable {
     package var endedByTransfer: UInt64 = 0
     /// Votes and pre-votes that were refused only because of a promise.
     package var refusals: UInt64 = 0
-    /// The clock went back.
+    /// The number of times that a leader discarded its promises because its clock went backwards.
     package var endedByClock: UInt64 = 0
 }
 
@@ -41,7 +42,7 @@ extension RaftSettings {
     /// The length of a follower's promise.
     var promiseUnits: Int64 { Int64(electionTicksMin) * Int64(tickUnits) }
 
-    /// The part of a promise on which the leader relies.
+    /// The length of the lease: the part of a promise on which the leader relies.
     var leaseUnits: Int64 {
         Int64(electionTicksMin - leaseMarginTicks) * Int64(tickUnits) * Int64(100 - leaseDriftPercent) / 100
     }
@@ -60,9 +61,9 @@ extension RaftSettings {
 }
 
 extension RaftCore {
-    /// The shell reports its clock, which has `tickUnits` units per tick and continues while the process is stopped or
-    /// the machine sleeps. Call it before each message is stepped, and after reads were taken: a lease serves only
-    /// reads taken before the last report.
+    /// Reports the shell's clock, which has `tickUnits` units per tick and keeps running while the process is stopped
+    /// or the machine sleeps. Call it before each `step` and after `readIndex`: a lease serves only the reads that
+    /// arrived before the last report.
     package mutating func tell(clock now: Int64) {
         guard settings.leaseReads || promiseLeft > 0 else { return }
         if isLeader { leading.reads.told = leading.reads.pending.count }
@@ -73,7 +74,7 @@ extension RaftCore {
         promiseLeft -= min(promiseLeft, settings.marginUnits, isTooMuch ? .max : passed)
     }
 
-    /// The clock went back: the ends of the promises are no longer known.
+    /// Discards the followers' promises after the clock went backwards, because their end times are no longer known.
     private mutating func forgetPromises() {
         guard isLeader else { return }
         leaseFigures.endedByClock += 1
@@ -81,8 +82,8 @@ extension RaftCore {
         for position in leading.progress.indices { leading.progress[position].promisedUntil = .min }
     }
 
-    /// On a leader: the time on its clock before which no other peer can be elected. Counts the promises of the current
-    /// configuration: both quorums during a joint phase, and no removed members.
+    /// The time on the leader's clock before which no other peer can be elected; nil if this peer cannot have a lease.
+    /// Only promises from the current configuration count, and a joint phase needs both quorums.
     package var leaseEnd: Int64? {
         guard settings.leaseReads, case .leader(let state) = role, !state.hasAskedToCampaign,
             commitIndex >= state.termStart
@@ -98,14 +99,14 @@ extension RaftCore {
         return clock < leaseEnd
     }
 
-    /// True when no promise binds this peer; otherwise counts a refusal.
+    /// Whether this peer may vote, because no lease promise binds it. If one does, the refusal is counted.
     mutating func isFreeToHelp() -> Bool {
         if promiseLeft > 0 { leaseFigures.refusals += 1 }
         return promiseLeft == 0
     }
 
-    /// The answer to the round of a heartbeat. No promise is longer than the one that a restarted peer assumes to have
-    /// given.
+    /// Gives the requested promise if possible, and returns the `round` for the heartbeat response. A promise longer
+    /// than `promiseUnits` is refused, because a restarted peer waits only that long.
     mutating func promise(_ round: UInt64) -> UInt64 {
         let length = ReadRound.length(round)
         guard settings.leaseReads, clock != nil, length > 0, length <= settings.promiseUnits else {
@@ -115,8 +116,8 @@ extension RaftCore {
         return ReadRound.giving(round)
     }
 
-    /// The round to send with a heartbeat. With leases each heartbeat has its own number, so that it also serves as a
-    /// read round.
+    /// Returns the `round` for the next heartbeat. With leases each heartbeat gets a new number and asks for a promise,
+    /// so it also serves as a read round.
     mutating func askForPromises() -> UInt64 {
         guard settings.leaseReads else { return leading.reads.round }
         leading.reads.round += 1
@@ -139,7 +140,7 @@ extension RaftCore {
         leading.progress[position].promisedUntil = max(leading.progress[position].promisedUntil, until)
     }
 
-    /// Serves the reads that were taken before the last clock report.
+    /// Answers the reads that arrived before the last clock report, if the lease holds.
     mutating func serveByLease() {
         guard settings.leaseReads, leading.reads.told > 0, hasLease else { return }
         let served = Array(leading.reads.pending.prefix(leading.reads.told))

@@ -2,17 +2,17 @@
 // configuration takes effect when it is appended, and is reverted if its entry is truncated.
 
 extension RaftCore {
-    /// The configuration in force: the latest of the log.
+    /// The configuration in force: the latest one in the log, committed or not.
     package var configuration: Configuration { configurations[configurations.count - 1].value }
     package var configurationIndex: LogIndex { configurations[configurations.count - 1].index }
 
-    /// The members at one index; nil when that is compacted.
+    /// The configuration at an index; nil if that part of the log is compacted.
     package func configuration(at index: LogIndex) -> Configuration? {
         configurations.last { $0.index <= index }?.value
     }
 
-    /// Begins to move to `target` (its `outgoing` is ignored). Voters change in two steps; the second is taken by the
-    /// leader itself. A new voter must be a learner that has caught up.
+    /// Starts a membership change to `target`, whose `outgoing` is ignored. A change of voters takes two entries, and
+    /// the leader appends the second one by itself. A new voter must be a learner that has caught up.
     package mutating func proposeConfiguration(_ target: Configuration) throws(ConfigurationRefusal) -> Appended {
         guard isLeader, fault == nil else { throw .notLeader(leader) }
         try check(target)
@@ -47,7 +47,8 @@ extension RaftCore {
         appendOwn(Entry(term: term, index: log.last.index.next, kind: .configuration, data: next.encode()))
     }
 
-    /// Leaves the joint phase once it is committed; a leader that is no longer a voter leaves when that is committed.
+    /// Finishes a membership change after its entry is committed: ends the joint phase, or resigns if this leader is no
+    /// longer a voter.
     mutating func advanceConfiguration() {
         guard configurationIndex <= commitIndex else { return }
         if configuration.isJoint {
@@ -85,8 +86,8 @@ extension RaftCore {
         if let target = leading.transfer?.target, !configuration.isVoter(target) { leading.transfer = nil }
     }
 
-    /// Removed peers receive the log up to their removal, if they are reachable: otherwise they would keep asking for
-    /// votes.
+    /// Stops tracking a removed peer once it knows of its removal, or `electionTicksMax` ticks after the commit. Until
+    /// then the peer receives the log, because a peer that missed its removal would keep asking for votes.
     mutating func tickLeaving() {
         guard !leading.leaving.isEmpty else { return }
         let (state, commit, patience) = (leading, commitIndex, settings.electionTicksMax)
@@ -104,7 +105,7 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// Every entry enters the log here.
+    /// Appends an entry on a leader or a follower. A configuration entry takes effect at once.
     mutating func appendToLog(_ entry: Entry) {
         log.append(settings.isWitness ? entry.stripped : entry)
         guard entry.kind == .configuration, let value = Configuration(decoding: entry.data) else { return }
@@ -132,8 +133,8 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// Hands leadership to `target`, or to the most advanced voter: no proposals until it took over or the attempt is
-    /// given up after `electionTicksMin`.
+    /// Transfers leadership to `target`, or by default to the most up-to-date voter. Proposals are refused until the
+    /// target has taken over, or until the attempt is given up after `electionTicksMin` ticks.
     package mutating func transferLeadership(to target: PeerID? = nil) throws(TransferRefusal) {
         guard isLeader, fault == nil else { throw .notLeader(leader) }
         guard let peer = target ?? transferTarget, peer != id, configuration.dataVoters.contains(peer),
@@ -143,8 +144,8 @@ extension RaftCore {
         finishTransfer()
     }
 
-    /// The reachable voter with the longest log, preferably one whose state machine has a state. A leader that waits
-    /// for its own state never chooses a voter that waits for its state, too.
+    /// The reachable voter with the longest log, preferably one that has loaded its state. A leader that is still
+    /// loading its own state never chooses a voter that is loading too.
     private var transferTarget: PeerID? {
         let able = leading.progress.filter {
             $0.isActive && $0.isReplicating && configuration.dataVoters.contains($0.id) && $0.counted >= commitIndex
@@ -170,7 +171,7 @@ extension RaftCore {
         askToCampaign(target)
     }
 
-    /// The target's campaign overrides leader stickiness and promises.
+    /// Tells the target to campaign now. Such a campaign overrides leader stickiness and lease promises.
     private mutating func askToCampaign(_ target: PeerID) {
         if hasLease { leaseFigures.endedByTransfer += 1 }
         leading.hasAskedToCampaign = true

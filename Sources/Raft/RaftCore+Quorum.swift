@@ -10,19 +10,20 @@ extension RaftCore {
         return false
     }
 
-    /// Ticks passed in which this peer was stopped. No timeout ends by them, but the others may have elected a leader,
-    /// and they wait for a heartbeat.
+    /// Reports ticks that passed while this process was stopped. They trigger no timeout. On a leader they make the
+    /// next heartbeat due sooner and may put it in doubt, because the others may have elected a new leader.
     package mutating func skip(ticks: Int) {
         guard fault == nil, isLeader else { return }
         leading.heartbeatElapsed += ticks
         doubt(after: ticks)
     }
 
-    /// Begins to doubt when no quorum was heard for as long as followers wait before they campaign, less the tick that
-    /// this count may be late.
+    /// Advances the leader's time, and puts it in doubt if no quorum was heard for about `electionTicksMin` ticks. The
+    /// limit is one tick lower, because this count may lag by a tick.
     mutating func doubt(after ticks: Int) {
         leading.elapsed += ticks
-        // A new configuration may need no further answer: that of a single voter never gets one.
+        // Already in doubt. Count again, because a new configuration, such as a single voter, may need no more
+        // responses.
         guard leading.proof == nil else { return confirmReads() }
         let bound = leading.elapsed - max(settings.heartbeatTicks + 1, settings.electionTicksMin - 1)
         guard !hears(from: { $0.heardAt > bound }) else { return }
@@ -30,7 +31,7 @@ extension RaftCore {
         leading.reads.wantsRound = true
     }
 
-    /// A leader that does not hear from a quorum stops (CheckQuorum). False when it stopped.
+    /// Steps down if no quorum was heard since the last check (CheckQuorum). Returns whether this peer still leads.
     mutating func checkQuorum() -> Bool {
         guard leading.quorumElapsed >= settings.electionTicksMax + patience else { return true }
         guard hears(from: \.isActive) else {

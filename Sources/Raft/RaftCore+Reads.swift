@@ -1,12 +1,14 @@
-// Linearizable reads without the log (ReadIndex, Raft thesis §6.4). A read index is the commit index when the read was
-// taken; it is good once a quorum answered a round that began afterwards. Only a leader that has committed in its own
-// term knows the commit index. Nothing here depends on clocks, unlike the optional reads by lease (`RaftCore+Lease`).
+// Linearizable reads without a log entry (ReadIndex, Raft thesis §6.4). The read index is the commit index at the time
+// when the read arrived. It is valid once a quorum has answered a round of heartbeats that began later. A leader knows
+// the commit index only after it has committed an entry of its own term. Nothing here depends on clocks, unlike the
+// optional lease reads in `RaftCore+Lease`.
 //
-// A follower's request is such an answer itself: it was sent after its reads began, in the leader's term. Where the
-// follower and the leader are a quorum, as with three voters, the leader answers it without a round.
+// A follower's request counts like a heartbeat response, because it was sent in the leader's term after its reads
+// began. If follower and leader form a quorum, as with three voters, the leader answers without a round.
 
-/// The context of a request for a read index: a number, and in the highest bit whether the sender vouches for its term.
-/// A peer that may have lost votes does not. Leaders of earlier releases send the context back as it is.
+/// The bit layout of the context in a ReadIndex request: a number, and a top bit with which the sender confirms
+/// ("vouches") that it has seen no later term. A peer that may have lost its term and vote leaves the bit clear.
+/// Leaders of earlier releases echo the context unchanged.
 enum ReadContext {
     private static let vouching: UInt64 = 1 << 63
     static func make(_ number: UInt64, vouches: Bool) -> UInt64 { vouches ? number | vouching : number }
@@ -37,8 +39,8 @@ extension RaftCore {
         leading.reads.wantsRound = true
     }
 
-    /// Whether a follower's read needs no round of heartbeats, because it and the leader form a quorum. Always false
-    /// with lease reads, so that their figures count every read.
+    /// Whether a follower's read needs no round of heartbeats, because that follower and the leader form a quorum.
+    /// Always false with lease reads, so that the lease counters include every read.
     private func confirmsItself(_ origin: LeaderReads.Origin) -> Bool {
         guard case .peer(let sender, let context) = origin, ReadContext.vouches(context), !settings.leaseReads else {
             return false
@@ -46,7 +48,7 @@ extension RaftCore {
         return configuration.outcome { $0 == id || $0 == sender } == .won
     }
 
-    /// The leader has committed in its term: reads that waited for this get their index.
+    /// Starts the reads that were waiting for the leader's first commit in its term.
     mutating func beginEarlyReads() {
         guard commitIndex >= leading.termStart, !leading.reads.early.isEmpty else { return }
         let early = leading.reads.early
@@ -54,7 +56,7 @@ extension RaftCore {
         for origin in early { beginRead(origin) }
     }
 
-    /// One round for all reads since the last.
+    /// Starts one round of heartbeats for all reads that arrived since the previous round.
     mutating func beginReadRound() {
         let reads = leading.reads
         guard reads.wantsRound, reads.round - reads.confirmed < UInt64(settings.readRoundsMax) else { return }
@@ -65,6 +67,7 @@ extension RaftCore {
         confirmReads()
     }
 
+    /// Answers the reads whose round a quorum has confirmed. Such a round may also end the leader's doubt.
     mutating func confirmReads() {
         let state = leading
         let reached = configuration.reached { peer in
@@ -100,7 +103,8 @@ extension RaftCore {
         send(to: leader, .readIndex(context: ReadContext.make(context, vouches: !isAmnesiac)))
     }
 
-    /// The leader took the index after this request, and so after all earlier ones: the answer serves them all.
+    /// Completes the forwarded reads of this request and of all earlier ones. The leader chose the index after all of
+    /// them were sent, so it is valid for all.
     mutating func finishForwarded(context given: UInt64, index: LogIndex) {
         let context = ReadContext.number(given)
         guard context < forwarded.nextContext else { return }
@@ -109,8 +113,8 @@ extension RaftCore {
         for read in answered.flatMap(\.ids) { readResults.append(ReadResult(id: read, index: index)) }
     }
 
-    /// Reads without an answer are requested again, with one request for all; a late answer to an earlier one serves
-    /// them, too.
+    /// Schedules one new request for all forwarded reads after `readRetryTicks` ticks without a response. A late
+    /// response to an earlier request is still accepted.
     mutating func ageForwarded() {
         guard !forwarded.sent.isEmpty else { return }
         forwarded.silentTicks += 1

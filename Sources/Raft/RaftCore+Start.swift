@@ -2,16 +2,17 @@
 // Loading a large state takes seconds, and the other peers may lack a majority meanwhile.
 
 extension RaftCore {
-    /// At startup: the state is still being read. Nothing is handed out to apply, and this peer leads only while no
-    /// other can; then it brings the others up to date and hands over to one that has its state.
+    /// Reports at startup that the state is still being loaded. Until `stateRead`, no entries are handed out to apply,
+    /// and this peer leads only if no other can. In that case it brings the others up to date and transfers leadership
+    /// to a peer that has its state.
     package mutating func awaitState() {
         isAwaitingState = true
         isApplyingSuspended = true
     }
 
-    /// The state was read; it includes all entries up to `metadata.index`. If the log lacks that entry, the last
-    /// process ended after installing a snapshot and before resetting the log: the next save makes the log begin after
-    /// the state.
+    /// Reports that the state is loaded and includes all entries up to `metadata.index`. If the log lacks that entry,
+    /// the previous process ended between installing a snapshot and resetting the log. The next save then resets the
+    /// log.
     package mutating func stateRead(_ metadata: SnapshotMetadata) {
         precondition(
             isAwaitingState && installing == nil && metadata.index >= log.base.index,
@@ -29,6 +30,7 @@ extension RaftCore {
         beginApplying(after: metadata)
     }
 
+    /// Resets the log, so that it continues after the loaded state.
     private mutating func beginLog(behind metadata: SnapshotMetadata) {
         guard !isLeader else {
             return fault = "this peer leads without entry \(metadata.index), which its own state has applied"
@@ -42,9 +44,9 @@ extension RaftCore {
         recallAmnesia()
     }
 
-    /// The state machine has the state after `metadata.index`.
+    /// Resumes applying after `metadata.index`, now that the state machine has the state at that index.
     mutating func beginApplying(after metadata: SnapshotMetadata) {
-        // The target of the transfer may have been unable to take over, because it has no state either.
+        // Cancel a running transfer: its target may have been unable to take over because it has no state either.
         if isAwaitingState, isLeader { leading.transfer = nil }
         isApplyingSuspended = false
         isAwaitingState = false

@@ -1,12 +1,13 @@
-// Incoming messages: which senders are accepted, the rules on terms (Raft §5.1), then the handler of each kind.
+// Handles incoming messages: checks the sender, applies the rules on terms (Raft §5.1), then calls the handler for the
+// kind of message.
 
 extension RaftCore {
-    /// Takes a message from another peer. Malformed and old messages, and those for other peers, are dropped.
+    /// Handles a message from another peer. It is dropped if it is malformed, out of date or addressed to another peer.
     package mutating func step(_ message: Message) {
         guard fault == nil, message.to == id, message.from != id, message.isSane else { return }
         guard isStranger(message.from) else { return stepUnchecked(message) }
-        // The sole voter of its own log leads itself and never misses other members: its log may be an old copy from
-        // before they joined. So it accepts strangers of a later term.
+        // A peer that is the only voter in its own log accepts a non-member with a later term. Its log may be an old
+        // copy from before the others joined, and as its own leader it would never notice that otherwise.
         guard configuration.allVoters != [id] || message.term <= term else { return stepUnchecked(message) }
         guard !message.claimsToLead || leader == message.from || !isLoyal else { return }
         let before = self
@@ -15,13 +16,14 @@ extension RaftCore {
         if fault != nil { self = before }
     }
 
-    /// True when this peer's log does not name the sender as a member. The sender may still be one, even the leader, if
-    /// the entries that added it have not arrived here yet. Then this peer has no other leader, and accepts it after
-    /// `electionTicksMin` of silence.
+    /// True if this peer's log does not list `peer` as a member. It may still be a member, even the leader, if the
+    /// entries that added it have not arrived here yet. In that case this peer hears from no other leader, and accepts
+    /// the stranger as leader after `electionTicksMin` ticks.
     package func isStranger(_ peer: PeerID) -> Bool {
         !configuration.voters.isEmpty && !configurations.contains { $0.value.contains(peer) }
     }
 
+    /// Handles a message whose sender and contents need no further checks.
     mutating func stepUnchecked(_ message: Message) {
         if message.term > term {
             guard adoptTerm(of: message) else { return }
@@ -44,15 +46,15 @@ extension RaftCore {
         case .preVoteResponse(granted: true):
             return true
         case .vote(_, let isTransfer):
-            // A leader hands over only to voters: a transfer request from another peer is a late one of a removed
+            // A leader transfers only to voters. A transfer vote from any other peer is a late request of a removed
             // voter.
             guard isTransfer && configuration.isVoter(message.from) || !isLoyal && isFreeToHelp() else { return false }
             becomeFollower(term: message.term, leader: nil)
         case .append, .heartbeat, .commit, .installSnapshot:
             becomeFollower(term: message.term, leader: message.from)
         default:
-            // Only an answer from a member ends this term. A removed peer must not disturb the others, and a leader of
-            // a later term also sends messages of its own.
+            // Adopt the term only from a member, so that a removed peer cannot disturb the others. A leader of a later
+            // term announces itself with its own messages anyway.
             guard configuration.contains(message.from) else { return false }
             becomeFollower(term: message.term, leader: nil)
         }
@@ -68,7 +70,7 @@ extension RaftCore {
         }
     }
 
-    /// Tells the sender of an older term about this one, so that it can catch up.
+    /// Answers a message of an older term with the current term, so that its sender catches up.
     private mutating func answerOldTerm(_ message: Message) {
         switch message.body {
         case .preVote: send(to: message.from, .preVoteResponse(granted: false))

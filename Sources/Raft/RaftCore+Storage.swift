@@ -3,7 +3,7 @@
 // toward the commit quorum like a follower's acknowledgement.
 
 extension RaftCore {
-    /// The save with this id, and all before it, are durable.
+    /// Reports that the save with this ID, and all earlier saves, are durable.
     package mutating func saved(_ id: SaveID) {
         guard fault == nil else { return }
         while let save = saves.first, save.id <= id {
@@ -15,14 +15,14 @@ extension RaftCore {
         commitByCounting()
     }
 
-    /// The state machine has executed everything up to here.
+    /// Reports that the state machine has applied all entries up to `index`.
     package mutating func applied(to index: LogIndex) {
         precondition(index <= handedToApply, "applied \(index), handed out \(handedToApply)")
         appliedIndex = max(appliedIndex, index)
     }
 
-    /// The state machine's state at `index` (applied) is durable: the log up to there may be compacted, and followers
-    /// too far behind are sent a snapshot not older than it.
+    /// Reports that the state machine's state at the applied `index` is durable. The log may then be compacted up to
+    /// that index, and a follower that is too far behind gets a snapshot that is at least as new.
     package mutating func snapshotSaved(at index: LogIndex) {
         guard index > snapshot.index, index <= appliedIndex, let term = log.term(at: index),
             let configuration = configuration(at: index)
@@ -40,8 +40,8 @@ extension RaftCore {
         return log.base.index
     }
 
-    /// The state machine's state is wrong: hands out no more entries and hands leadership over. This peer leads again
-    /// only when no other peer does; its log is still good.
+    /// Reports that the state machine's state is wrong. The core stops handing out entries and gives up leadership. Its
+    /// log is still good, so this peer leads again if no other peer does.
     package mutating func suspendApplying() {
         isApplyingSuspended = true
         isAwaitingState = false
@@ -50,8 +50,8 @@ extension RaftCore {
         becomeFollower(term: term, leader: nil)
     }
 
-    /// A new state up to `metadata.index` has arrived: the next save installs it, and the entries after it stay in the
-    /// log. False when it does not fit the log; then nothing has changed.
+    /// Reports that a replacement for a wrong state has arrived, up to `metadata.index`. The next save installs it, and
+    /// later entries stay in the log. Returns false and changes nothing if the state does not fit the log.
     package mutating func replaceState(with metadata: SnapshotMetadata) -> Bool {
         guard isApplyingSuspended, installing == nil, metadata.index >= appliedIndex, metadata.index >= log.base.index,
             log.holds(metadata.id)
@@ -79,8 +79,8 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// The next save, when there is something to save. Held messages are released when it is done; without a new save,
-    /// after the last one in progress.
+    /// Returns the next save, or nil if there is nothing to save. The held messages are sent when that save is done. If
+    /// there is no new save, they are sent when the last running save is done.
     mutating func takeSave() -> Save? {
         let isInstalled = installing == nil || saves.contains { $0.snapshot == installing }
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
@@ -107,7 +107,7 @@ extension RaftCore {
         for message in messages { saves[saves.count - 1].hold(message) }
     }
 
-    /// Committed entries that were not handed out yet.
+    /// Returns the next committed entries to apply, and marks them as handed out.
     mutating func takeCommitted() -> [Entry] {
         guard installing == nil, !isApplyingSuspended else { return [] }
         let bound = settings.appliesBeforeSave ? commitIndex : min(commitIndex, log.durable)
@@ -117,8 +117,9 @@ extension RaftCore {
         return entries
     }
 
-    /// A save has been in progress for too long.
+    /// Whether a save has been in progress for `saveStallTicks` or longer.
     var isSaveStalled: Bool { saveAge >= UInt64(settings.saveStallTicks) }
 
+    /// The age of the oldest running save in ticks; 0 if there is none.
     var saveAge: UInt64 { saves.first.map { ticks - $0.startTick } ?? 0 }
 }

@@ -1,7 +1,7 @@
 // Raft's timers, driven by ticks: followers' election timeouts, and the leader's heartbeats and health checks.
 
 extension RaftCore {
-    /// One tick of time passed.
+    /// Advances the timers by one tick.
     package mutating func tick() {
         guard fault == nil else { return }
         ticks += 1
@@ -26,8 +26,8 @@ extension RaftCore {
         if electionElapsed >= electionTimeout + patience, promiseLeft == 0 { preCampaign() }
     }
 
-    /// True while a vote is being saved and there is no leader: the election timer pauses, or disks as slow as the
-    /// election timeout would prevent every election.
+    /// True while a save is running and there is no leader. The election timer pauses then, because otherwise disks
+    /// that are as slow as the election timeout would prevent every election.
     private var isWaitingForOwnDisk: Bool { leader == nil && !saves.isEmpty && !isSaveStalled }
 
     private mutating func tickLeader() {
@@ -46,7 +46,8 @@ extension RaftCore {
         }
     }
 
-    /// A leader whose disk hangs hands over, then stops. False when it stopped.
+    /// Transfers leadership if the leader's disk hangs, and steps down if that takes too long. Returns whether this
+    /// peer still leads.
     private mutating func checkDisk() -> Bool {
         // A single voter continues leading and serves reads: no other peer can lead.
         guard isSaveStalled, configuration.allVoters != [id] else { return true }

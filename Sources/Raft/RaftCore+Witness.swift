@@ -1,7 +1,7 @@
-// A witness votes, and stores the log without its commands: index and term of each entry, and complete configurations.
-// That is enough to vote and to match logs. It never leads, because it has no commands to send (docs/decisions/0009).
-// Its acknowledgement does not mean that the data is stored, so the leader counts it only while a voter with data is
-// out of reach.
+// The rules for a witness: a member that votes but stores the log without its commands. It keeps the index and term of
+// each entry, and complete configurations, which is enough to vote and to match logs. It never leads, because it has no
+// commands to send (docs/decisions/0009). Its acknowledgement does not mean that the data is stored, so the leader
+// counts it ("engages" the witness) only while a voter with data is unreachable.
 
 extension RaftCore {
     /// True while this peer leads and counts the witness's acknowledgements.
@@ -10,8 +10,8 @@ extension RaftCore {
         return false
     }
 
-    /// Checks that this peer's settings and the cluster's configuration agree on whether it is a witness. Sets `fault`
-    /// otherwise: commands would be lost, or count as stored when they are not.
+    /// Checks that this peer's settings and the cluster's configuration agree on whether it is a witness. If not, sets
+    /// `fault` and returns false, because commands would be lost or would wrongly count as stored.
     mutating func knowsItsRole() -> Bool {
         guard configuration.contains(id), settings.isWitness != (configuration.witness == id) else { return true }
         fault =
@@ -21,8 +21,8 @@ extension RaftCore {
         return false
     }
 
-    /// Whether `target` has at most one witness, beside at least `dataVotersMin` voters with data, and turns no member
-    /// into a witness or back.
+    /// Whether `target` obeys the rules for witnesses: there is at most one, at least `dataVotersMin` voters have data,
+    /// and no existing member becomes a witness or stops being one.
     func placesWitness(_ target: Configuration) -> Bool {
         let current = configuration
         if let old = current.witness, target.contains(old), target.witness != old { return false }
@@ -32,10 +32,10 @@ extension RaftCore {
         return target.voters.filter { $0 != witness }.count >= Configuration.dataVotersMin
     }
 
-    /// The last index that a follower is sent. A witness must not get ahead of the peers that may lead: if it had an
-    /// entry that they all lost, it would refuse to vote for any of them, even while it is being removed. While its
-    /// acknowledgements do not count, it receives committed entries; otherwise also those that only lack its
-    /// acknowledgement, which are durable on other peers.
+    /// Returns the last index that may be sent to a follower. A witness must not get ahead of the peers that may lead:
+    /// if it had an entry that they all lost, it would refuse to vote for any of them. So a witness normally receives
+    /// only committed entries. While it is engaged, it also receives the entries that lack only its acknowledgement,
+    /// because those are durable on other peers.
     func sendLimit(_ peer: Progress) -> LogIndex {
         guard peer.isWitness else { return log.last.index }
         guard leading.isWitnessEngaged else { return commitIndex }
@@ -44,7 +44,8 @@ extension RaftCore {
 }
 
 extension RaftCore {
-    /// Begins to count the witness as soon as a voter with data is out of reach; ends when all of them keep up again.
+    /// Starts counting the witness's acknowledgements when a voter with data is unreachable, and stops when all such
+    /// voters have caught up.
     mutating func engageWitness() {
         let members = configuration
         guard let witness = members.witness, members.isVoter(witness) else {
@@ -65,7 +66,8 @@ extension RaftCore {
         peer.silentTicks >= settings.electionTicksMin || peer.isAmnesiac || peer.waitingTicks >= settings.saveStallTicks
     }
 
-    /// Counts the ticks since each follower answered, and since it was up to date.
+    /// Counts for each follower how long it has been silent, and how long it has acknowledged nothing new although it
+    /// is behind.
     mutating func tickWitness() {
         guard configuration.witness != nil else { return }
         for position in leading.progress.indices {
@@ -76,7 +78,7 @@ extension RaftCore {
         engageAndCount()
     }
 
-    /// The connection to a follower broke and another was refused.
+    /// Treats a follower as unreachable at once, after its connection broke and a new one was refused.
     mutating func noteSilence(of peer: PeerID) {
         guard let position = leading.position(of: peer) else { return }
         leading.progress[position].silentTicks = max(

@@ -7,6 +7,7 @@
 package struct RaftCore: Sendable {
     package let id: PeerID
     package let settings: RaftSettings
+    /// The current term, which is part of the hard state. Read it as `term`.
     package internal(set) var hardTerm: Term
     package internal(set) var vote: PeerID?
     package internal(set) var commitIndex: LogIndex
@@ -24,46 +25,57 @@ package struct RaftCore: Sendable {
     var ticks: UInt64 = 0
     /// The shell's monotonic clock, as last reported.
     var clock: Int64?
-    /// The clock units for which this peer's promise still holds: neither to campaign nor to vote. After a restart it
-    /// assumes that it gave one just before.
+    /// The remaining time, in clock units, of this peer's lease promise not to campaign or vote. With lease reads, a
+    /// restarted peer assumes that it has just given such a promise.
     var promiseLeft: Int64
     package internal(set) var leaseFigures = LeaseFigures()
+    /// The ticks since the election timer was last restarted.
     var electionElapsed = 0
+    /// The randomized number of ticks after which this peer campaigns.
     var electionTimeout = 0
-    /// The extra ticks that this peer waits before it considers others dead.
+    /// Extra ticks that are added to the timeouts while this machine is overloaded. See `wait(longerBy:)`.
     var patience = 0
-    /// The number of campaigns since there was last a leader.
+    /// The number of campaigns since this peer last knew a leader.
     var fruitless = 0
-    /// A countdown that runs while the leader is believed dead. At zero this peer campaigns.
+    /// The ticks until this peer campaigns after `connectionLost` reported the leader dead; nil if no such campaign is
+    /// planned.
     var hintDelay: Int?
+    /// The number of campaigns that the current connection-loss hint has started.
     var hintAttempts = 0
+    /// Set when the log has lost entries up to this index. This peer neither votes nor campaigns until its commit index
+    /// reaches it.
     var voteMark: LogIndex?
-    /// Starts as `Restored.isNewborn`, and becomes false once this peer has caught up. The shell keeps it on disk until
-    /// the entries that ended it are saved.
+    /// True from a start with an empty disk until this peer has caught up (see `Restored.isNewborn`). The shell keeps
+    /// the flag on disk until the entries with which the peer caught up are saved.
     package internal(set) var isNewborn: Bool
 
     /// Messages that can be sent at once.
     var outbox: [Message] = []
     /// Messages that must wait until everything up to now is durable.
     var held: [Message] = []
+    /// The saves that the shell has not reported as done, oldest first.
     var saves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)
     var isHardStateDirty = false
+    /// The snapshot that is being installed, until its save is done.
     var installing: SnapshotMetadata?
-    /// The state machine's state is wrong or not read yet: nothing is applied until another one is there.
+    /// True while the state machine's state is wrong or not loaded yet. No entries are applied meanwhile.
     var isApplyingSuspended = false
-    /// The state is not read yet.
+    /// True while the state is still being loaded at startup.
     var isAwaitingState = false
-    /// Peers whose state machines have no state yet, as far as the shell knows: a leader hands over to them last.
+    /// The peers that have not loaded their state yet, as far as the shell knows. A leader prefers other peers as
+    /// transfer targets.
     package var peersWithoutState: Set<PeerID> = []
     /// Election timeouts that this peer skipped because its state is unusable.
     var campaignsSkipped = 0
+    /// The last index that was handed to the shell in `Ready.committed`.
     var handedToApply: LogIndex
     var forwarded: ForwardedReads
     var readResults: [ReadResult] = []
+    /// The leadership that was last reported in a `Ready`.
     var reported: Leadership?
 
-    /// A peer as it was when it stopped. `seed` must differ from boot to boot.
+    /// Creates a peer from the data on its disk. `seed` must differ from start to start.
     package init(id: PeerID, settings: RaftSettings = RaftSettings(), restored: Restored, seed: UInt64) {
         precondition(settings.isValid, "settings \(settings)")
         self.id = id
@@ -88,6 +100,7 @@ package struct RaftCore: Sendable {
         voteMark = restored.voteMark.flatMap { $0 > commitIndex ? $0 : nil }
         readConfigurations(after: snapshot.index)
         resetElectionTimer()
+        // Sets `fault` if settings and configuration disagree on whether this peer is a witness.
         _ = knowsItsRole()
     }
 }
@@ -98,11 +111,12 @@ struct PendingSave: Sendable {
     /// The last entry that it makes durable; lowered when the log is truncated meanwhile.
     var through: LogIndex?
     var snapshot: SnapshotMetadata?
+    /// The messages that are sent when this save is done.
     var messages: [Message]
     var startTick: UInt64
 
-    /// Keeps only the furthest acknowledgement to each leader: while a disk hangs, every heartbeat would add another
-    /// one.
+    /// Adds a message to send after this save. Of several acknowledgements to one leader only the highest is kept,
+    /// because every heartbeat would add another while the disk hangs.
     mutating func hold(_ message: Message) {
         guard case .appendResponse(let new) = message.body, new.rejection == nil else {
             return messages.append(message)
@@ -160,6 +174,7 @@ extension RaftCore {
         }
         _modify {
             guard case .leader(var state) = role else { preconditionFailure("not leading: \(leadership)") }
+            // The temporary role releases the enum's reference to `state`, so that changes copy no arrays.
             role = .follower(FollowerState())
             defer { role = .leader(state) }
             yield &state
@@ -174,7 +189,7 @@ extension RaftCore {
         outbox.append(message(to: peer, body))
     }
 
-    /// Sends when everything that was decided up to now is durable.
+    /// Sends a message once everything that was decided up to now is durable.
     mutating func sendWhenSaved(to peer: PeerID, _ body: Message.Body) {
         held.append(message(to: peer, body))
     }

@@ -5,10 +5,10 @@
 ///
 /// 1. **messages** may be sent at once, in any order, and may be lost. (The core holds back messages that depend on a
 ///    save.) For `.installSnapshot` stream the state first; see `Message.Body.installSnapshot`.
-/// 2. **save** starts, and a crash may leave it half done: the snapshot's state is installed and
-///    synced and the log is reset to it (if the log holds its last entry, the entries after that stay); new entries
-///    replace everything from the first one's index on; the hard state is written. Saves are done in the order of
-///    their ids, several may be under way; each is reported by `saved(_:)`, or the process exits.
+/// 2. **save** is started, and a crash may leave it half done. A snapshot's state is installed and synced first, and
+///    the log is reset to it; if the log contains the snapshot's last entry, later entries stay. Then the new entries
+///    replace the log from their first index on, and the hard state is written. Several saves may be running. They
+///    finish in the order of their IDs, and the shell reports each with `saved(_:)` or exits.
 /// 3. **committed** is applied in order, across all `Ready`s, after the snapshot of any earlier `Ready` was installed,
 ///    then reported by `applied(to:)`. A fenced entry (`Entry.isFenced`) and an empty one have no effect.
 /// 4. **reads** with an index are served once that index is applied; those without one may be asked again.
@@ -27,13 +27,14 @@ package struct Ready: Hashable, Sendable {
     }
 }
 
-/// One durable step; report it with `saved(id)`.
+/// Data that the shell must make durable and then report with `saved(id)`.
 package struct Save: Hashable, Sendable {
     package var id: SaveID
     package var hardState: HardState
     /// The entries that replace the log from the first one's index on. May be empty.
     package var entries: [Entry]
-    /// Replaces the state, and the log up to this entry; later entries stay if the log holds this one.
+    /// A snapshot that replaces the state and the log up to its last entry. Later entries stay if the log contains that
+    /// entry.
     package var snapshot: SnapshotMetadata?
 
     package init(id: SaveID, hardState: HardState, entries: [Entry], snapshot: SnapshotMetadata? = nil) {
@@ -79,11 +80,12 @@ package struct Restored: Hashable, Sendable {
     package var hardState: HardState
     /// The durable state of the state machine: applying continues after its index.
     package var snapshot: SnapshotMetadata
-    /// The place before the first kept entry; not after the snapshot.
+    /// The last compacted entry, which precedes `entries`. It is never later than the snapshot.
     package var base: EntryID
     /// The kept log, in order, from `base.index + 1` on. Entries that a newer snapshot makes obsolete are left out.
     package var entries: [Entry]
-    /// The log is known to be damaged: neither vote nor campaign before the commit index reaches this.
+    /// Set if the log has lost entries up to this index. The peer neither votes nor campaigns until its commit index
+    /// reaches it.
     package var voteMark: LogIndex?
     /// The disk was empty, and this peer has not caught up since: it may have been a member that lost its disk. It
     /// neither votes nor campaigns until an entry of the leader's own term is committed here. False for the first
@@ -107,7 +109,8 @@ package struct Restored: Hashable, Sendable {
         hardState.term == .zero && entries.isEmpty && snapshot.index == .zero && voteMark == nil
     }
 
-    /// A peer's first start in a new cluster with these members; of a peer that will join one: `.empty`.
+    /// The data for a peer's first start in a new cluster with these members. Pass `.empty` for a peer that will join
+    /// an existing cluster.
     package static func fresh(_ configuration: Configuration) -> Restored {
         Restored(
             hardState: HardState(), snapshot: SnapshotMetadata(index: .zero, term: .zero, configuration: configuration),
@@ -120,7 +123,7 @@ package enum ProposeRefusal: Error, Hashable, Sendable {
     case notLeader(PeerID?)
     /// Leadership is being handed over.
     case transferring
-    /// Too much is uncommitted.
+    /// The uncommitted entries would exceed `uncommittedBytesMax`.
     case overloaded
     case tooLarge(bytes: Int)
 }
@@ -144,8 +147,8 @@ package enum ConfigurationRefusal: Error, Hashable, Sendable {
     case notCaughtUp(PeerID)
     /// The ID belonged to a former member; a new peer needs a new ID.
     case usedID(PeerID)
-    /// A cluster has at most one witness, beside at least two voters with data; no member becomes one or stops being
-    /// one.
+    /// The change breaks a rule for witnesses: there is at most one, at least two voters have data, and no existing
+    /// member becomes a witness or stops being one.
     case witnessMisplaced
     case tooManyPeers
     case noVoters

@@ -18,7 +18,7 @@ struct Ballot: Sendable {
     /// The leader asked for this campaign.
     var isTransfer = false
     private(set) var answers: [PeerID: Bool] = [:]
-    /// The first answer of a peer counts.
+    /// Records a peer's answer. Only its first answer counts.
     mutating func record(_ granted: Bool, from peer: PeerID) {
         if answers[peer] == nil { answers[peer] = granted }
     }
@@ -30,7 +30,9 @@ struct LeaderState: Sendable {
     /// All other members and the peers in `leaving`, ordered by ID.
     var progress: [Progress]
     var leaving: [Leaving] = []
+    /// The ticks since the last heartbeat.
     var heartbeatElapsed = 0
+    /// The ticks since the last quorum check.
     var quorumElapsed = 0
     /// The ticks since this peer became leader, including those in which it was stopped.
     var elapsed = 0
@@ -39,9 +41,10 @@ struct LeaderState: Sendable {
     var transfer: Transfer?
     var uncommittedBytes: Int
     var reads = LeaderReads()
-    /// A voter with data is out of reach: the witness's acknowledgements count.
+    /// Whether the witness's acknowledgements count, which they do while a voter with data is unreachable.
     var isWitnessEngaged = false
-    /// This leader asked a peer to campaign. The campaign may begin at any time, and it overrides promises.
+    /// Whether this leader has asked a peer to campaign. That campaign may begin at any time and overrides lease
+    /// promises.
     var hasAskedToCampaign = false
 
     func position(of peer: PeerID) -> Int? { progress.firstIndex { $0.id == peer } }
@@ -52,18 +55,18 @@ struct LeaderState: Sendable {
 struct Leaving: Sendable {
     var peer: PeerID
     var index: LogIndex
-    /// Ticks since that entry was committed.
+    /// The ticks since the entry at `index`, which removed the peer, was committed.
     var elapsed = 0
 }
 
-/// A hand-over in progress.
+/// A leadership transfer in progress.
 struct Transfer: Sendable {
     var target: PeerID
     var elapsed = 0
 }
 
-/// Reads that wait for a leader's confirmation. A round is one heartbeat with a fresh number; an answer to it proves
-/// that this leader still led after the round began, so it serves every read that was taken before.
+/// The reads that wait until the leadership is confirmed. A round is a heartbeat with a new number. Responses from a
+/// quorum prove that this peer still led after the round began, which confirms every read that arrived before.
 struct LeaderReads: Sendable {
     enum Origin: Sendable {
         case local(ReadID)
@@ -80,28 +83,32 @@ struct LeaderReads: Sendable {
     var pending: [Pending] = []
     /// The last round that was begun.
     var round: UInt64 = 0
+    /// The last round that a quorum has answered.
     var confirmed: UInt64 = 0
     /// Whether reads are waiting for a round that has not begun.
     var wantsRound = false
-    /// How many of `pending` were taken before the last clock report.
+    /// The number of reads at the front of `pending` that arrived before the last clock report. A lease may serve
+    /// these.
     var told = 0
-    /// When rounds that asked for a promise began, oldest first.
+    /// The start times of the rounds that asked for a lease promise, oldest first.
     var begun: [(round: UInt64, clock: Int64)] = []
     static let begunMax = 64
     var count: Int { early.count + pending.count }
 }
 
-/// Reads of a peer that does not lead.
+/// The reads for which a follower asks its leader for a read index.
 struct ForwardedReads: Sendable {
     struct Batch: Sendable {
         var context: UInt64
         var ids: [ReadID]
     }
+    /// The reads that were not sent to the leader yet.
     var waiting: [ReadID] = []
     /// The batches that are not answered yet, in order of their contexts.
     var sent: [Batch] = []
     /// Ticks since the last request.
     var silentTicks = 0
+    /// Whether a request must be repeated because no response came.
     var asksAgain = false
     /// The context of the next request. It starts at random, so that answers to requests from before a restart match
     /// nothing.

@@ -4,13 +4,14 @@
 package struct RaftSettings: Hashable, Sendable {
     /// A leader sends every peer a message at least this often.
     package var heartbeatTicks = 5
-    /// A follower waits a random time in this range for its leader, then campaigns; for the minimum it refuses to vote
-    /// for others.
+    /// A follower campaigns after a random time between the minimum and the maximum without hearing from its leader.
+    /// For the minimum time it also refuses to vote for other peers.
     package var electionTicksMin = 15
     package var electionTicksMax = 30
     /// The limit on the extra time that a peer waits when it runs late itself (`RaftCore.wait`); 0 disables that.
     package var patienceTicksMax = 50
-    /// A leader whose save takes longer hands over; and stops leading `electionTicksMin` later, handed over or not.
+    /// A leader whose save takes this long transfers leadership. It steps down `electionTicksMin` ticks later, even if
+    /// the transfer failed.
     package var saveStallTicks = 50
     /// The ticks after which an unanswered forwarded read is sent again, with a new context. A late answer is still
     /// accepted.
@@ -21,8 +22,8 @@ package struct RaftSettings: Hashable, Sendable {
     /// The limit on the messages that one follower has not yet acknowledged.
     package var inflightMessagesMax = 256
     package var inflightBytesMax = 16 << 20
-    /// The limit on the bytes that the leader has appended but not committed. If there are none, a proposal of any size
-    /// is accepted.
+    /// The limit on the bytes that the leader has appended but not committed. It does not apply to a batch of proposals
+    /// that arrives while everything is committed.
     package var uncommittedBytesMax = 64 << 20
     package var entryBytesMax = 32 << 20
     /// The size limit of the entries that one `Ready` hands out to apply.
@@ -35,21 +36,23 @@ package struct RaftSettings: Hashable, Sendable {
     package var promotionLagMax: UInt64 = 1000
     /// Whether committed entries are handed out before this peer has saved them. They are already durable on a quorum.
     package var appliesBeforeSave = false
-    /// This peer keeps no commands, votes and never leads. Fixed for the life of its id: the members' configuration
-    /// must agree (`Configuration.witness`).
+    /// Whether this peer is a witness: it votes, stores no commands and never leads. This must never change for an ID,
+    /// and must agree with `Configuration.witness`.
     package var isWitness = false
-    /// A reset connection to the leader and a refused new one end leader stickiness at once (`connectionLost`).
+    /// Whether voters campaign without waiting for a timeout when the leader's process is known to be gone. See
+    /// `RaftCore.connectionLost`.
     package var usesConnectionLossHint = true
-    /// A leader answers reads without asking a quorum while a quorum's promises to elect no other leader hold. Every
-    /// other peer gives such promises and keeps them. Excludes the connection-loss hint, which would break promises.
+    /// Whether the leader answers reads without a round of heartbeats while a quorum has promised to elect no other
+    /// leader. It requires `usesConnectionLossHint` to be off, because the hint would break those promises.
     package var leaseReads = false
-    /// This peer may have given promises before its restart: it keeps them, whatever its settings are now.
+    /// Whether this peer may have given lease promises before its restart. It keeps them even if `leaseReads` is now
+    /// off.
     package var mayHavePromised = false
     /// How much slower a leader's clock may be than that of a follower, in percent.
     package var leaseDriftPercent = 20
-    /// The most, in ticks, by which one clock report shortens a peer's promise: part of the reported time may have
-    /// passed before the promise was given, or the clock may have jumped. A leader relies on promises for this much
-    /// less.
+    /// The most, in ticks, that one clock report takes off a follower's promise. Part of the reported time may have
+    /// passed before the promise was given, or the clock may have jumped. The leader shortens its lease by the same
+    /// amount.
     package var leaseMarginTicks = 4
     /// The length of a tick in the units of `tell(clock:)`, which are meant to be milliseconds.
     package var tickUnits = 10
