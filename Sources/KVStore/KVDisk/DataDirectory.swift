@@ -33,7 +33,7 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Makes the names of a directory's files durable.
+    /// Syncs a directory, which makes the names of its files durable.
     static func sync(_ path: String) throws(DiskError) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .errno(path) }
@@ -44,8 +44,8 @@ package final class DataDirectory: Sendable {
     var markPath: String { path + "/raft.mark" }
     private var newMarkPath: String { markPath + ".new" }
 
-    /// Opens `raft.mark`. If it is unreadable, a new one is created beside it. The old one stays until it is certain
-    /// that other members can make up for its loss.
+    /// Opens `raft.mark`. If it is unreadable, opens a new file beside it instead. The old file stays until
+    /// `replaceMark`, which is called once it is certain that other members can supply lost entries.
     func openMark(_ read: @escaping ReadCall) throws(DiskError) -> (file: LogMarkFile, wasLost: Bool) {
         let mark = try LogMarkFile(path: markPath, read: read)
         guard try mark.isLost() else { return (mark, false) }
@@ -63,7 +63,7 @@ package final class DataDirectory: Sendable {
     private var newbornPath: String { path + "/newborn" }
     var isNewborn: Bool { access(newbornPath, F_OK) == 0 }
 
-    /// Marks the directory as that of a new member. Must be called before the log has any entry.
+    /// Creates the marker file of a member that started with an empty disk. Call it before the log has any entry.
     func markNewborn() throws(DiskError) {
         let descriptor = open(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newbornPath) }
@@ -71,7 +71,7 @@ package final class DataDirectory: Sendable {
         try Self.sync(path)
     }
 
-    /// Removes the mark of a new member. If a power cut undoes this, the member only has to catch up again.
+    /// Removes the marker file. If a power cut undoes this, the member only has to catch up again.
     package func forgetNewborn() throws(DiskError) {
         guard unlink(newbornPath) == 0 || errno == ENOENT else { throw .errno(newbornPath) }
     }
@@ -85,7 +85,8 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Refuses a log in an earlier format: it cannot be read, and without it this member does not know how it voted.
+    /// Throws if the directory has a log in an earlier format. That log cannot be read, and without it this member does
+    /// not know how it voted.
     func refuseOldLog() throws(DiskError) {
         guard access(path + "/raft.sqlite", F_OK) != 0 else {
             throw .failed("\(path)/raft.sqlite is a log of an earlier format: remove the directory and join anew")

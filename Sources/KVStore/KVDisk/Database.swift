@@ -5,10 +5,12 @@ import Glibc
 
 /// A failed disk operation. After a failed save the caller must not continue as if it had been saved.
 package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// There is no room; the transaction was rolled back and may be tried again.
+    /// The disk is full. The transaction was rolled back and may be retried.
     case full(String)
+    /// Stored data is corrupt or unreadable.
     case damaged(String)
     case failed(String)
+    /// Another process is using the file or directory.
     case locked(String)
 
     package var description: String {
@@ -21,7 +23,7 @@ package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Unchecked: SQLite does not guard this connection; its owner uses it from one thread at a time, under its own lock.
+/// One SQLite connection. It is `@unchecked Sendable` because its owner serializes all use with a lock.
 final class Database: @unchecked Sendable {
     /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
     static let walBytesKept = 32 << 20
@@ -32,9 +34,10 @@ final class Database: @unchecked Sendable {
     /// A write or sync failed. This is fatal for the process, because a repeated sync would report success without
     /// making the data durable.
     private var failure: String?
-    /// A page could not be read. SQLite reads a page before it writes it, so this file cannot `become` another
-    /// database.
+    /// Set when a page could not be read. SQLite reads a page before it writes it, so `become` cannot overwrite this
+    /// file.
     var isUnreadable = false
+    /// SQLITE_IOERR_READ, SQLITE_IOERR_SHORT_READ, SQLITE_IOERR_DATA and SQLITE_IOERR_CORRUPTFS.
     private static let unreadableCodes: Set<Int32> = [
         SQLITE_IOERR | 1 << 8, SQLITE_IOERR | 2 << 8, SQLITE_IOERR | 32 << 8, SQLITE_IOERR | 33 << 8
     ]
@@ -62,8 +65,8 @@ final class Database: @unchecked Sendable {
         sqlite3_close_v2(handle)
     }
 
-    /// Whether the database is read-only. Right after opening this reflects only the file; once SQLite has read the
-    /// header, also that.
+    /// Whether the database is read-only. Right after opening, this reflects only the file's permissions. Once SQLite
+    /// has read the file's header, a header that forbids writing counts too.
     var isReadOnly: Bool { sqlite3_db_readonly(handle, "main") == 1 }
 
     func execute(_ sql: String) throws(DiskError) {
@@ -114,7 +117,7 @@ final class Database: @unchecked Sendable {
         return Int(pages)
     }
 
-    /// Replaces every page by the other database's, in one transaction; damaged pages do not matter.
+    /// Overwrites this database with a copy of `other`, in one transaction. This also works if pages are corrupt.
     func become(_ other: Database) throws(DiskError) {
         try refuseAfterFailure()
         guard let copy = sqlite3_backup_init(handle, "main", other.handle, "main") else {
@@ -138,7 +141,7 @@ final class Database: @unchecked Sendable {
         case SQLITE_IOERR where Self.unreadableCodes.contains(sqlite3_extended_errcode(handle)):
             isUnreadable = true
             throw .damaged(text)
-        // A full quota is no failure of the disk.
+        // An exceeded quota counts as a full disk, not as a disk failure.
         case SQLITE_IOERR where [EDQUOT, ENOSPC].contains(sqlite3_system_errno(handle)): throw .full(text)
         // The statements fit the tables as this program makes them, so these errors mean that the tables were altered.
         case SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR, SQLITE_READONLY, SQLITE_SCHEMA, SQLITE_TOOBIG,

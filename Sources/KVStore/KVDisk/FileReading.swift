@@ -2,7 +2,7 @@
 // learns how many bytes were lost.
 import Glibc
 
-/// Reads as `pread` does; tests let it fail.
+/// A function with the behaviour of `pread`. Tests substitute one that fails.
 package typealias ReadCall =
     @Sendable (_ descriptor: Int32, _ into: UnsafeMutableRawPointer, _ count: Int, _ offset: Int) -> Int
 
@@ -19,7 +19,7 @@ enum FileReading {
     ) throws(DiskError) -> (bytes: [UInt8], lost: Int) {
         var bytes = [UInt8](repeating: 0, count: count)
         var done = 0, lost = 0
-        // A long read may fail because of a page far behind its start.
+        // After a read error, continue page by page: a long read fails as a whole even if only one page is bad.
         var isByPage = false
         while done < count {
             let end = isByPage ? min(count, (done / pageBytes + 1) * pageBytes) : count

@@ -1,18 +1,19 @@
 // Loads a replica's state at startup: reads it, verifies its checksums, and rebuilds a corrupt state if the log still
-// has all entries. It uses only a snapshot of the log from when that was opened, so the log can be written meanwhile.
+// has all entries. It uses only a copy of the log's contents from startup, so the log can be written meanwhile.
 import KVCore
 import Raft
 
 package struct FoundState: Sendable {
     package let store: StateStore
     package let machine: StateMachine
-    /// The members at its applied index.
+    /// The Raft configuration at the state's applied index.
     package let configuration: Configuration
-    /// Why the state counts as damaged: another one must be fetched before anything is served.
+    /// The reason why the state is damaged; nil if it is usable. A damaged state must be replaced from another member
+    /// before anything is served.
     package let damage: String?
-    /// The state was damaged, and the log had all entries to rebuild it.
+    /// Whether the state was damaged and is being rebuilt by replaying the complete log.
     package let isRemade: Bool
-    /// The directory held neither state nor log.
+    /// Whether the directory held neither a state nor a log.
     package let isNew: Bool
 
     /// `log` is the log as it was when opened. `initial` lists the members of a new cluster. `anew` creates an empty
@@ -23,8 +24,8 @@ package struct FoundState: Sendable {
     ) throws(DiskError) {
         var store = opened, loaded = try store.load()
         if let anew, let reason = store.unreadable {
-            // Throws for a member that cannot get its state elsewhere, before the file is moved: the next start may be
-            // able to read it.
+            // This call only checks: it throws if the member cannot get its state elsewhere. The file is then left in
+            // place, because the next start may be able to read it.
             _ = try StateStart(loaded, store.copiedMembers(), log, initial)
             store = try anew()
             store.requireRebuild(reason)
@@ -34,7 +35,7 @@ package struct FoundState: Sendable {
         self.store = store
         (machine, configuration) = (start.machine, start.configuration)
         (damage, isRemade, isNew) = (start.damage, start.isRemade, start.isNew)
-        // A new store has its members in the state before the log has any entry.
+        // Store the members of a new cluster before the log gets its first entry.
         if isNew { try store.create(initial) }
         if let damage { store.requireRebuild(damage) }
         if isRemade {

@@ -10,6 +10,7 @@ package struct LogMark: Hashable, Sendable {
     package var term = Term.zero
     package var vote: PeerID?
     package var index = LogIndex.zero
+    /// The chained checksum of the log's entry at `index`; 0 if it is not known.
     var chain: UInt64 = 0
 }
 
@@ -25,6 +26,7 @@ extension LogMark {
                 try reader.fixed(), try reader.fixed(), try reader.fixed(), try reader.fixed(), try reader.fixed(),
                 try reader.fixed()
             ]
+            // The words are: format (1), term, vote + 1 (0 for no vote), index, chain, checksum.
             guard words[5] == LogMark.sum(words[0..<5]), words[0] == 1 else { return nil }
             let vote = words[2] == 0 ? nil : PeerID(words[2] &- 1)
             self.init(term: Term(words[1]), vote: vote, index: LogIndex(words[3]), chain: words[4])
@@ -46,7 +48,8 @@ extension LogMark {
     }
 }
 
-/// The file of the mark. Two slots would not help: a torn write fails its checksum and then counts as absent.
+/// The file `raft.mark`. It is overwritten in place: a torn write fails the checksum, and the mark then counts as
+/// absent.
 final class LogMarkFile: Sendable {
     private let descriptor: Int32
     private let path: String
@@ -76,7 +79,7 @@ final class LogMarkFile: Sendable {
         return false
     }
 
-    /// Pass `isSynced` before truncating the log: the mark must be durable first.
+    /// Overwrites the mark. Pass `isSynced: true` before truncating the log, because the mark must be durable first.
     func write(_ bytes: [UInt8], isSynced: Bool) throws(DiskError) {
         guard pwrite(descriptor, bytes, bytes.count, 0) == bytes.count else { throw LogSegment.error(path) }
         if isSynced, fdatasync(descriptor) != 0 { throw .failed("\(path): fdatasync: errno \(errno)") }

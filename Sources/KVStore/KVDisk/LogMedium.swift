@@ -8,7 +8,7 @@ package protocol LogMediumSegment: AnyObject {
     var capacity: Int { get }
     /// Writes and syncs. A failed sync is never retried, because the contents of the disk are unknown afterwards.
     func write(_ bytes: [UInt8], at offset: Int) throws(DiskError)
-    /// All bytes from the first on; the end may be missing where it was never written.
+    /// Returns the segment's bytes from the beginning. A part at the end that was never written may be missing.
     func read() throws(DiskError) -> [UInt8]
     /// The segment's bytes with zeros in place of unreadable ones, and the number of unreadable bytes.
     func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int)
@@ -18,22 +18,22 @@ extension LogMediumSegment {
     package func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int) { (try read(), 0) }
 }
 
-/// Segments by number, and a mark apart from them.
+/// The storage of one log: its numbered segments and its `LogMark`.
 package protocol LogMedium: AnyObject {
-    /// The segments that are there, by number.
+    /// Opens the existing segments, ordered by number.
     func open() throws(DiskError) -> [any LogMediumSegment]
     /// Creates a segment with at least this capacity; it may contain old bytes. Its name is durable on return.
     func make(_ number: UInt64, bytes: Int) throws(DiskError) -> any LogMediumSegment
-    /// The segment's entries are no longer needed; its file may be written again.
+    /// Releases a segment whose entries are no longer needed. Its file may be reused.
     func retire(_ segment: any LogMediumSegment) throws(DiskError)
     /// Replaces a segment that is unreadable in parts by one with the same name and these bytes.
     func replace(_ segment: any LogMediumSegment, with bytes: [UInt8]) throws(DiskError) -> any LogMediumSegment
-    /// True when a segment can be made without delay.
+    /// Whether a preallocated file is ready, so that `make` returns quickly.
     var hasSpare: Bool { get }
     func prepareSpare() throws(DiskError)
     /// The stored mark; nil if there is none.
     func readMark() -> [UInt8]?
-    /// One write of all bytes, durable when it returns if `isSynced`, else some time later.
+    /// Stores the mark with a single write. With `isSynced` it is durable on return, otherwise some time later.
     func writeMark(_ bytes: [UInt8], isSynced: Bool) throws(DiskError)
     /// Moves all segments out of the way, because the log cannot use them. The mark stays.
     func setAside() throws(DiskError)

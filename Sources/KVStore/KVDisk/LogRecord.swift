@@ -18,17 +18,19 @@ struct LogHead: Hashable, Sendable {
 
 enum LogRecord: Hashable, Sendable {
     case head(LogHead)
+    /// The term, vote and commit index.
     case hard(HardState)
-    /// Replaces whatever the log held from its index on.
+    /// A log entry. It replaces all earlier entries with the same or a higher index.
     case entry(Entry)
-    /// Entries up to here are not needed any more.
+    /// The log is compacted up to and including this entry.
     case base(EntryID)
-    /// The log is empty and begins behind this entry.
+    /// The log is emptied and continues after this entry.
     case reset(EntryID)
 }
 
 /// Records that are collected for one write.
 struct LogBatch {
+    /// The bytes around a record's body: 4 for the length, 1 for the kind and 8 for the checksum.
     static let overheadBytes = 13
     private var writer = ByteWriter()
     private(set) var chain: UInt64
@@ -69,7 +71,7 @@ struct LogRecordReader {
     /// The offset of the next record.
     private(set) var position = 0
     private(set) var chain: UInt64
-    /// The next record is intact and of an unknown kind: a newer version wrote it.
+    /// Set if the next record is intact but cannot be decoded, which means that a newer version of Tern wrote it.
     private(set) var isForeign = false
 
     init(_ bytes: [UInt8], after chain: UInt64) {

@@ -56,7 +56,7 @@ final class LogSegment: LogMediumSegment, Sendable {
     }
 }
 
-/// The folder of segments, and the mark beside it.
+/// The directory of segment files, and the file `raft.mark` beside it.
 final class LogFolder: LogMedium {
     static let sparesMax = 4
     private let path: String
@@ -74,7 +74,7 @@ final class LogFolder: LogMedium {
 
     private func makeFolder() throws(DiskError) {
         if mkdir(path, 0o700) != 0, errno != EEXIST { throw .failed("\(path): errno \(errno)") }
-        // Syncs the names of this folder and of the mark, which is made before it.
+        // Sync the parent directory, which holds both this folder and `raft.mark`.
         try DataDirectory.sync(path + "/..")
     }
 
@@ -94,7 +94,7 @@ final class LogFolder: LogMedium {
         try makeFolder()
     }
 
-    /// The segments that are there, by number. Of the other files only spares are touched: they are removed.
+    /// Opens the existing segments, ordered by number. Removes leftover spare files and ignores all other files.
     func open() throws(DiskError) -> [any LogMediumSegment] {
         guard let folder = opendir(path) else { throw .failed("\(path): errno \(errno)") }
         defer { closedir(folder) }
@@ -129,7 +129,7 @@ final class LogFolder: LogMedium {
         return LogSegment(number, file, Int(status.st_size), descriptor, call)
     }
 
-    /// A segment with room for so many bytes: a spare, else a new file. Its name is durable when this returns.
+    /// Creates a segment with at least this capacity, from a spare file if possible. Its name is durable on return.
     func make(_ number: UInt64, bytes: Int) throws(DiskError) -> any LogMediumSegment {
         if bytes > LogSegment.bytesDefault {
             try fill("\(path)/spare-large", bytes)
@@ -148,7 +148,7 @@ final class LogFolder: LogMedium {
 
     var hasSpare: Bool { !spares.isEmpty }
 
-    /// A file full of zeros.
+    /// Creates a spare file that is filled with zeros.
     func prepareSpare() throws(DiskError) {
         lastSpare += 1
         let file = "\(path)/spare-\(lastSpare)"
@@ -165,7 +165,7 @@ final class LogFolder: LogMedium {
         }
     }
 
-    /// Makes a file with durable contents, or none; its name is not durable yet.
+    /// Creates, writes and syncs a file, and removes it if writing fails. The directory is not synced.
     private func make(_ file: String, _ write: (Int32) throws(DiskError) -> Void) throws(DiskError) {
         let descriptor = Glibc.open(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LogSegment.error(file) }
@@ -177,8 +177,8 @@ final class LogFolder: LogMedium {
         guard fdatasync(descriptor) == 0 else { throw .failed("\(file): fdatasync: errno \(errno)") }
     }
 
-    /// An unreadable page cannot be written in part either, so a new file takes the segment's place. The old one is
-    /// kept until the next replacement, since it may be the only copy.
+    /// Replaces a segment with a new file, because an unreadable page cannot be partly overwritten. The old file is
+    /// kept as `unreadable` until the next replacement, since it may be the only copy of its data.
     func replace(_ segment: any LogMediumSegment, with bytes: [UInt8]) throws(DiskError) -> any LogMediumSegment {
         let new = "\(path)/spare-readable", aside = "\(path)/unreadable"
         try make(new) { descriptor throws(DiskError) in try LogSegment.write(bytes, descriptor, 0, new) }
@@ -187,7 +187,8 @@ final class LogFolder: LogMedium {
         return try adopt(new, segment.number)
     }
 
-    /// The segment's entries are no longer needed; its file may be written again.
+    /// Keeps the file of a segment that is no longer needed as a spare. Removes it instead if there are enough spares
+    /// or its size is not the default.
     func retire(_ segment: any LogMediumSegment) throws(DiskError) {
         guard spares.count < Self.sparesMax, segment.capacity == LogSegment.bytesDefault else {
             return try removeFile(name(segment.number))

@@ -6,7 +6,7 @@ import Raft
 
 /// The log of one replica.
 package final class LogStore: @unchecked Sendable {
-    /// Term, chain and segment of an entry.
+    /// The data that is kept in memory for each entry: its term, its chained checksum and the number of its segment.
     struct Place {
         var term: Term
         var chain: UInt64
@@ -17,28 +17,29 @@ package final class LogStore: @unchecked Sendable {
     /// The offset in the last segment at which the next record is written.
     private var end = 0
     package private(set) var hardState = HardState()
-    /// The hard state according to the log's records; the mark may have added a vote.
+    /// The hard state as the log's records have it. `hardState` may be newer, if `raft.mark` supplied a term or vote.
     private var recorded = HardState()
     package private(set) var base = EntryID.zero
     package private(set) var last = EntryID.zero
     /// The chained checksum of the last record.
     private var chain: UInt64 = 0
-    /// One for each of the entries after `base`.
+    /// One element for each entry after `base`.
     private var places: [Place] = []
-    /// The mark, if the log ended before it at startup. It stays on disk until the commit index has passed it;
-    /// otherwise the next start would not notice the lost entries.
+    /// The mark, if the log ended before it at startup and so has lost entries. Its index stays in `raft.mark` until
+    /// the commit index has reached it; otherwise the next start would not notice the loss.
     private var owed: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
-    /// Saves of the batch whose snapshot ends with an entry of the log: the entries after it stay.
+    /// The saves in the current batch whose snapshot ends with an entry of this log. The entries after that one stay.
     private var rebases: Set<SaveID> = []
-    /// The chains of the batch's entries.
+    /// The chained checksum of each entry in the current batch.
     private var batchChains: [UInt64] = []
 
     private init(_ medium: any LogMedium) { self.medium = medium }
 
-    /// Reads the log. A log without its beginning is set aside; the mark still tells how far it reached.
+    /// Opens and reads the log. If its beginning is missing, the segments are moved aside and an empty log is returned.
+    /// The mark still records how far the old log reached.
     package static func open(_ medium: any LogMedium) throws(DiskError) -> (log: LogStore, found: Found) {
         let first = LogStore(medium)
         do throws(DiskError) { return (first, try first.load()) } catch {
@@ -55,6 +56,7 @@ package final class LogStore: @unchecked Sendable {
     /// Writes saves in order, as one durable step. If it throws, none of them is saved.
     package func save(_ saves: [Save]) throws(DiskError) {
         if let kept = kept(by: saves) { try lowerMark(to: kept) }
+        // Reserve an upper bound of the encoded size.
         try makeRoom(saves.reduce(64) { $0 + 64 + $1.entries.reduce(0) { $0 + $1.data.count + 80 } })
         try record(saves)
         try write()
@@ -62,8 +64,8 @@ package final class LogStore: @unchecked Sendable {
         try raiseMark()
     }
 
-    /// Raises the mark after lost entries were fetched again: with the old one the next start would call the repaired
-    /// log damaged.
+    /// Updates the mark after a save. It is synced only when lost entries have just been recovered, because the old
+    /// mark would make the next start treat the repaired log as damaged.
     private func raiseMark() throws(DiskError) {
         let isRepaired = owed.map { hardState.commit >= $0.index } ?? false
         if isRepaired { owed = nil }
@@ -107,6 +109,8 @@ package final class LogStore: @unchecked Sendable {
         if newest != early { batch.add(.hard(newest)) }
     }
 
+    /// Returns the commit index that may be written before the entries of `saves`: it covers no entry that they
+    /// replace.
     private func commitBefore(_ saves: [Save], _ newest: LogIndex) -> LogIndex {
         var commit = newest
         for save in saves {
@@ -163,9 +167,9 @@ package final class LogStore: @unchecked Sendable {
         chain = batch.chain
     }
 
-    /// Seals a segment. Stale records may lie beyond its end, from a torn batch or from before a repair. If identical
-    /// records were written before them, they would fit the checksum chain again. The next start would then read them
-    /// and reject the following segment.
+    /// Ends the last segment with a zero length field, so that stale records beyond its end are never read. Such
+    /// records remain from a torn batch or from before a repair. They would fit the checksum chain again if identical
+    /// records were rewritten before them, and the next start would then reject the following segment.
     private func seal() throws(DiskError) {
         guard let segment = segments.last, end + LogBatch.overheadBytes <= segment.capacity else { return }
         try segment.write([0, 0, 0, 0], at: end)
@@ -183,7 +187,7 @@ package final class LogStore: @unchecked Sendable {
         return kept
     }
 
-    /// The mark must never be ahead of the log, so it is lowered durably before entries are removed.
+    /// Lowers the mark durably before entries are removed, because the mark must never be ahead of the log.
     private func lowerMark(to kept: LogIndex) throws(DiskError) {
         guard owed == nil else { return }
         try writeMark(index: kept, chain: place(of: kept)?.chain ?? 0, isSynced: true)
@@ -199,7 +203,8 @@ package final class LogStore: @unchecked Sendable {
         return places[Int(index.distance(after: base.index)) - 1]
     }
 
-    /// Drops entries that a durable state has made unnecessary; segments without any other become spares.
+    /// Drops the entries up to `index`, which a durable state covers. Segments without remaining entries are released
+    /// for reuse.
     package func compact(to index: LogIndex) throws(DiskError) {
         guard let place = place(of: index) else { return }
         let id = EntryID(index: index, term: place.term)
@@ -247,7 +252,7 @@ extension LogStore {
             return index > base.index && entries.indices.contains(offset) ? entries[offset].term : nil
         }
 
-        /// The newest configuration in it.
+        /// The newest configuration among the entries.
         var configuration: Configuration? {
             entries.last { $0.kind == .configuration }.flatMap { Configuration(decoding: $0.data) }
         }
@@ -280,7 +285,7 @@ extension LogStore {
         (chain, places) = (replay.chain, replay.places)
         try writeAgain()
         if let known = medium.readMark().flatMap(LogMark.init(decoding:)), heed(known) {
-            // The mark may not be synced yet, and nothing else tells that entries are missing.
+            // Sync the mark, because it is the only evidence that entries are missing.
             try medium.writeMark(known.encode(), isSynced: true)
         }
         return Found(hardState: hardState, base: base, entries: replay.entries, isOwing: owed != nil)
@@ -293,9 +298,9 @@ extension LogStore {
         try segment.write(Array(try segment.read().prefix(end)), at: 0)
     }
 
-    /// Adopts a newer term or vote from the mark, because a log that lost its end may have lost those too. The log is
-    /// complete if it has committed up to the mark, or has the same entry there. Returns whether the mark is ahead of
-    /// the log.
+    /// Compares the log with its mark, and returns whether the mark is ahead of the log. A newer term or vote is
+    /// adopted from the mark, because a log that lost its end may have lost those too. The log has lost no entries if
+    /// it is committed up to the mark's index or has the same entry there.
     private func heed(_ mark: LogMark) -> Bool {
         if mark.term > hardState.term || (mark.term == hardState.term && hardState.vote == nil) {
             (hardState.term, hardState.vote) = (mark.term, mark.vote)
@@ -305,8 +310,8 @@ extension LogStore {
         return owed != nil || hardState != recorded
     }
 
-    /// Combines log and state into Raft's restart data. If the state is ahead of the log or conflicts with it, it is an
-    /// installed snapshot, and the log restarts after it.
+    /// Combines log and state into Raft's restart data. A state that is ahead of the log or conflicts with it comes
+    /// from an installed snapshot, so the log is reset to continue after that state.
     package func restored(
         _ found: Found, applied: EntryID, configuration: Configuration
     ) throws(DiskError) -> Restored {
@@ -320,7 +325,7 @@ extension LogStore {
             hardState: found.hardState, snapshot: snapshot, base: found.base, entries: found.entries,
             voteMark: owed?.index)
         guard term(at: applied.index) != applied.term else {
-            // The next power cut may undo this state: the old mark would then make the log count as damaged.
+            // Replace the old mark now. If a power cut undid this state, that mark would make the log look damaged.
             if isRepaired { try writeMark(index: last.index, chain: places.last?.chain ?? 0, isSynced: true) }
             return restored
         }
@@ -339,19 +344,21 @@ extension LogStore {
     }
 }
 
-/// Executes the records of segments in order.
+/// Rebuilds the contents of the log by replaying the records of its segments in order.
 struct LogReplay {
     private(set) var hardState = HardState()
     private(set) var base = EntryID.zero
     private(set) var last = EntryID.zero
-    /// The place before the first entry that was read.
+    /// The entry just before the first element of `entries`.
     private(set) var start = EntryID.zero
     private(set) var entries: [Entry] = []
     private(set) var places: [LogStore.Place] = []
     private(set) var chain: UInt64 = 0
+    /// The offset after the last intact record in the last accepted segment.
     private(set) var end = 0
+    /// The number of the last accepted segment.
     private var number: UInt64?
-    /// A newer version wrote some of the records: to ignore them would lose data.
+    /// Set if a newer version of Tern wrote some of the records. Ignoring them would lose data.
     private(set) var isForeign = false
 
     /// Replays a segment. Returns false if it does not continue the segments that were read before.

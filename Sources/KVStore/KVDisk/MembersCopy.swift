@@ -1,6 +1,6 @@
-// A copy of the member list outside the state database. A member with a corrupt database needs it to know whom to ask
-// for a snapshot, and how many votes are a majority. It is written before the log entries with the same information are
-// removed.
+// A copy of the member list outside the state database. A member with a corrupt database needs the copy to know which
+// peers to ask for a snapshot, and how many votes are a majority. The copy is written before the log entries with the
+// same information are removed.
 import Glibc
 import KVCore
 import Raft
@@ -57,7 +57,7 @@ package struct MembersCopy: Hashable, Sendable {
 package protocol MembersMedium: Sendable {
     /// The stored bytes; nil if there are none.
     func read() -> [UInt8]?
-    /// Replaces the copy: after a crash there is the old one or the new one. Durable when it returns.
+    /// Replaces the copy atomically and durably: after a crash, either the old or the new copy exists.
     func write(_ bytes: [UInt8]) throws(DiskError)
 }
 

@@ -16,8 +16,8 @@ enum PacedFiles {
     /// The pacing state of a file, stored in memory right after SQLite's own file structure.
     fileprivate struct Pace {
         let methods: UnsafePointer<sqlite3_io_methods>
-        /// A descriptor of our own: the kernel reports a failed write once to each descriptor, so SQLite's still gets
-        /// the error.
+        /// A second descriptor, used for starting writeback. The kernel reports a failed write once per descriptor, so
+        /// SQLite's own descriptor still gets the error.
         let descriptor: Int32
         /// Bytes written since writeback was last started.
         var waiting = 0
@@ -25,9 +25,10 @@ enum PacedFiles {
         var isOff = false
     }
 
+    /// SQLite's default VFS, to which all calls are forwarded.
     fileprivate struct Original: Sendable {
         nonisolated(unsafe) let files: UnsafeMutablePointer<sqlite3_vfs>
-        /// The size of an open file, rounded up to the alignment of the `Pace` behind it.
+        /// The size of SQLite's file structure, rounded up to the alignment of the `Pace` that follows it.
         let fileBytes: Int
     }
 
@@ -42,7 +43,7 @@ enum PacedFiles {
     private static func register() -> String? {
         guard let original else { return nil }
         let name = "tern-paced"
-        // Both stay for as long as the process.
+        // The VFS structure and its name are never freed, because SQLite keeps pointers to them.
         let entry = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
         entry.initialize(to: original.files.pointee)
         entry.pointee.pNext = nil
@@ -52,7 +53,8 @@ enum PacedFiles {
         return sqlite3_vfs_register(entry, 0) == SQLITE_OK ? name : nil
     }
 
-    /// Copies of SQLite's method tables with three methods replaced, by the address of the original table.
+    /// The addresses of copies of SQLite's method tables in which read, write and close are replaced. The key is the
+    /// address of the original table.
     private static let tables = Mutex<[UInt: UInt]>([:])
 
     fileprivate static func methods(
@@ -105,6 +107,7 @@ private func readToldApart(
         return SQLITE_IOERR
     }
     let code = read(file, into, count, offset)
+    // Turn SQLITE_IOERR_CORRUPTFS into SQLITE_IOERR_READ.
     return code == SQLITE_IOERR | 33 << 8 ? SQLITE_IOERR | 1 << 8 : code
 }
 
@@ -119,11 +122,12 @@ private func writePaced(
     guard code == SQLITE_OK, place.pointee.waiting >= PacedFiles.bytesMax, !place.pointee.isOff else { return code }
     place.pointee.waiting = 0
     guard tern_file_send_on(place.pointee.descriptor) != 0, errno != EINTR else { return code }
-    // The file system does not support this call.
+    // Any error other than these means that the file system does not support the call.
     guard [EIO, ENOSPC, EDQUOT].contains(errno) else {
         place.pointee.isOff = true
         return code
     }
+    // This is SQLITE_IOERR_WRITE.
     return SQLITE_IOERR | 3 << 8
 }
 

@@ -4,7 +4,7 @@ import KVCore
 import Raft
 
 extension ReplicaDisk {
-    /// Makes the files of the directory. Throws when there are some already.
+    /// Creates the data directory with this state. Throws if the directory already has data.
     package static func begin(
         _ path: String, _ machine: StateMachine, _ configuration: Configuration, cluster: UInt64
     ) throws(DiskError) {

@@ -19,12 +19,16 @@ package struct ReplicaDisk: Sendable {
     package var isStateRemade: Bool { found.isRemade }
     package var isNew: Bool { found.isNew }
 
-    /// Removes the mark of a new member. Call it once the member has durably caught up.
+    /// Removes the marker file of a member that started with an empty disk. Call it once the member has durably caught
+    /// up.
     package func forgetNewborn() throws(DiskError) { try directory?.forgetNewborn() }
 
-    /// Opens a data directory. `initial` lists the members of a new cluster, and is used only if the directory is
-    /// empty. The state must belong to `cluster`. `mayHaveBeen` says that a new cluster can elect a leader without this
-    /// member, so an empty log may mean a lost disk. `reading` reads the log and its mark.
+    /// Opens a data directory.
+    /// - `initial` lists the members of a new cluster. It is used only if the directory is empty.
+    /// - `cluster` is the ID of the cluster to which the state must belong.
+    /// - `mayHaveBeen` means that an empty log may be the result of a lost disk, so the member does not vote until it
+    ///   has caught up. It is for witnesses and joining members, without which a leader can be elected.
+    /// - `reading` replaces `pread` for the log and its mark.
     package init(
         path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
         reading: ReadCall? = nil

@@ -9,6 +9,7 @@ package struct ReplicaFolder: Sendable {
     private let members: MembersFile
     private let initial: Configuration
     private let cluster: UInt64?
+    /// Whether an empty log may be the result of a lost disk. See `ReplicaDisk(path:)`.
     private let mayHaveBeen: Bool
     private let isMarkLost: Bool
     private let found: LogStore.Found
@@ -29,7 +30,7 @@ package struct ReplicaFolder: Sendable {
         (self.initial, self.cluster, self.mayHaveBeen) = (initial, cluster, mayHaveBeen)
     }
 
-    /// Starts without reading the state, where possible.
+    /// Returns the data with which the replica starts. Where possible, the state is left to be loaded later.
     package func start() throws(DiskError) -> ReplicaStart {
         guard !isMarkLost, let copy = MembersCopy(members, cluster: cluster),
             var start = try ReplicaStart(log, found, copy)
@@ -38,7 +39,8 @@ package struct ReplicaFolder: Sendable {
         return start
     }
 
-    /// Takes longer the larger the state is. `isWanted` is asked periodically; when it returns false, reading ends.
+    /// Loads the state, which takes longer the larger it is. `isWanted` is called periodically, and loading is
+    /// cancelled when it returns false.
     package func readState(isWanted: @escaping @Sendable () -> Bool = { true }) throws(DiskError) -> FoundState {
         let state = try StateStore.openOrStandIn(
             path: directory.statePath, cluster: cluster, members: members, isWanted: isWanted)
@@ -51,7 +53,7 @@ package struct ReplicaFolder: Sendable {
             })
     }
 
-    /// Starts with the state read.
+    /// Loads the state and combines it with the log.
     package func whole() throws(DiskError) -> ReplicaDisk {
         let state = try readState()
         if isMarkLost { try survive(state) }
@@ -59,8 +61,8 @@ package struct ReplicaFolder: Sendable {
         return try ReplicaDisk((log, found), state, directory: directory)
     }
 
-    /// The log may be shorter than it was, so this member counts as one that lost its disk: it does not vote before it
-    /// has caught up.
+    /// Handles an unreadable `raft.mark`. The log may have lost entries, so this member is treated like one that lost
+    /// its disk, and does not vote until it has caught up. Throws if there is no other voter.
     private func survive(_ state: FoundState) throws(DiskError) {
         guard (found.configuration ?? state.configuration).allVoters.count != 1 else {
             throw .failed(
@@ -76,7 +78,7 @@ package struct ReplicaFolder: Sendable {
 /// The data with which Raft and the state machine of a replica begin.
 package struct ReplicaStart: Sendable {
     package var restored: Restored
-    /// The state as on disk; while it is not read yet, only the members and their addresses.
+    /// The state from disk. While the state is not loaded yet, this holds only the members and their addresses.
     package let machine: StateMachine
     /// The loaded state; nil if it is loaded in the background while the replica already takes part in Raft.
     package let state: FoundState?

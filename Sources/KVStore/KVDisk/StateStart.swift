@@ -9,7 +9,8 @@ struct StateStart {
     private(set) var configuration = Configuration.empty
     /// The damage that makes it necessary to fetch another state, if any.
     private(set) var damage: String?
-    /// The state is rebuilt from the log's beginning, and replaces the contents of the database.
+    /// Whether the state is rebuilt by replaying the log from its first entry. It then replaces the database's
+    /// contents.
     private(set) var isRemade = false
     private(set) var isNew = false
     private let log: LogStore.Found
@@ -40,7 +41,7 @@ struct StateStart {
         }
     }
 
-    /// Begins at the log's base, because the database cannot be used.
+    /// Starts with an empty state at the log's base, because the database cannot be used. `text` describes the damage.
     private mutating func beginAtLog(
         _ copy: MembersCopy?, _ initial: Configuration, _ text: String
     ) throws(DiskError) {
@@ -51,8 +52,9 @@ struct StateStart {
         try settle(copy?.configuration, initial, text)
     }
 
-    /// Rebuilds the state if the log has all entries. Otherwise a single member refuses to start, because no other
-    /// member has the state. `told` is the membership from the database or its copy.
+    /// Decides how to recover from a damaged state. If the log has all entries, the state is rebuilt from it. Otherwise
+    /// the state must come from another member, so a single member throws. `told` is the configuration from the
+    /// database or from `MembersCopy`, and `text` describes the damage.
     private mutating func settle(
         _ told: Configuration?, _ initial: Configuration, _ text: String
     ) throws(DiskError) {

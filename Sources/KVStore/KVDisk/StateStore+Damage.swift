@@ -1,6 +1,8 @@
-// Detects damage in the state database, by SQLite's errors and the checksums of rows, and records it as a `Verdict` for
-// the next start, which might not read the damaged page. The member list is copied to another file, so that a member
-// knows its peers without the database.
+// Detects damage in the state database, from SQLite's errors and from the checksums of rows. The finding is stored in
+// the database as a `Verdict`, because the next start might not read the damaged page and would miss the damage.
+//
+// This file also keeps a copy of the member list outside the database, so that a member with a damaged database still
+// knows its peers.
 //
 //   event                                                    new verdict
 //   SQLite cannot read a page of the history                 historyUnreadable, unless there is a verdict already
@@ -18,19 +20,21 @@ extension StateStore {
         case intact = 0
         /// The next start does not use the state, and `install` replaces it.
         case wrong = 1
-        /// Like `wrong`, but the file cannot be overwritten either.
+        /// Like `wrong`, but a page cannot be read. The file cannot be overwritten then, so the next start moves it
+        /// aside.
         case unreadable = 2
         /// The next start reads all history, and uses the state if that succeeds.
         case historyUnreadable = 3
     }
 
+    /// Returns the checksum of the byte strings.
     package static func sum(_ parts: [[UInt8]]) -> UInt64 {
         var hash = Hash64()
         for part in parts { hash.add(part) }
         return hash.value
     }
 
-    /// Decodes a history row and verifies its checksum. Rows of an earlier version have none.
+    /// Decodes a history row and verifies its checksum. Rows that an earlier version of Tern wrote have no checksum.
     func revisionEvents(_ bytes: [UInt8]) throws(DiskError) -> RevisionEvents {
         try decode(bytes) { (r: inout ByteReader) throws(DecodeError) in
             let item = try r.revisionEvents()
@@ -51,7 +55,7 @@ extension StateStore {
         } catch { throw .damaged("state.sqlite: a row cannot be read") }
     }
 
-    /// The checksum of all but the last bytes.
+    /// Returns the checksum of `bytes` without the final `last` bytes. A row's final 8 bytes are its stored checksum.
     private static func sum(before last: Int, _ bytes: [UInt8]) -> UInt64 {
         var hash = Hash64()
         bytes.withUnsafeBytes { hash.add(UnsafeRawBufferPointer(rebasing: $0.dropLast(last))) }
@@ -75,8 +79,8 @@ extension StateStore {
         }
     }
 
-    /// The state is wrong even if its checksums match: no start uses it until another one is installed. Durable when
-    /// this returns.
+    /// Durably marks the state as wrong, although its checksums may match. After this, a restarted member does not use
+    /// the state until `install` has replaced it.
     package func distrust() throws(DiskError) {
         try locked { _ throws(DiskError) in
             try recordDamage()
@@ -84,12 +88,14 @@ extension StateStore {
         }
     }
 
-    /// Like `recordingDamage`, for readers of history. After a read error the database stays in use: the error may be
-    /// temporary, and the current state does not depend on history. The next start then reads all history. Altered
-    /// history marks the database as damaged at once.
+    /// Like `recordingDamage`, for code that reads history. There are two kinds of damage:
+    /// - A page cannot be read. The database stays in use, because the error may be temporary and the current state
+    ///   does not depend on history. The next start then checks all history.
+    /// - A row was altered. The database is marked as damaged at once.
     func recordingHistoryDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { guarded throws(DiskError) in
-            // The flag is cleared so that it tells whether this read failed or found altered rows.
+            // Clear the flag for the duration of `body`. If it is set afterwards, `body` hit an unreadable page; if it
+            // is still clear, the damage is an altered row. An earlier true value is restored on return.
             let wasUnreadable = database.isUnreadable
             database.isUnreadable = false
             defer { if wasUnreadable { database.isUnreadable = true } }
@@ -99,6 +105,7 @@ extension StateStore {
                     try recordUnreadableHistory()
                     throw error
                 }
+                // The row was altered. Restore the flag first, because `recordDamage` chooses the verdict by it.
                 database.isUnreadable = wasUnreadable
                 try recordDamage()
                 throw error
@@ -118,7 +125,8 @@ extension StateStore {
         }
     }
 
-    /// Reads every page and every row of history. Parts that are still unreadable now count as damage.
+    /// Reads every page and every row of history, and sets the verdict to `intact` if that succeeds. Throws `.damaged`
+    /// if a part is missing or still unreadable.
     func verifyHistory(_ counters: StateCounters) throws(DiskError) {
         let check = try database.prepare("PRAGMA quick_check(1)")
         defer { check.reset() }
@@ -137,9 +145,10 @@ extension StateStore {
         guard last.map({ $0 == counters.revision }) ?? true else {
             throw .damaged("state.sqlite: the end of its history is missing")
         }
+        // The table of revision times is read only to check that it is readable.
         _ = try times(after: .zero)
         do throws(DiskError) { try record(.intact) } catch {
-            // The next start will read all of it once more.
+            // The disk is full, so the verdict stays and the next start repeats this check.
             guard case .full = error else { throw error }
         }
     }
@@ -149,16 +158,17 @@ extension StateStore {
         return items.isEmpty ? nil : items
     }
 
-    /// Why the file cannot even be overwritten with another state; nil when it can be used.
+    /// A description of the damage if a page of the file could not be read, otherwise nil. Such a file cannot be
+    /// overwritten and must be moved aside.
     var unreadable: String? {
         guarded.withLock { database.isUnreadable ? $0.damage ?? "state.sqlite cannot be read" : nil }
     }
 
-    /// Remembers damage that the start found, so that `install` rebuilds the file instead of replacing its rows.
+    /// Remembers damage that was found at startup, so that `install` rebuilds the file instead of replacing its rows.
     func requireRebuild(_ text: String) { guarded.withLock { $0.damage = text } }
 
-    /// Writes the copy of the membership if it has changed. Call it before removing log entries that change the
-    /// membership.
+    /// Writes the current member list (`guarded.present`) to its separate file, unless the file already has it. Call
+    /// this before removing log entries that change the membership.
     func copyMembers(_ guarded: inout Guarded) throws(DiskError) {
         guard let members, let present = guarded.present, present != guarded.copied else { return }
         try members.write(present.encode())
@@ -174,14 +184,14 @@ extension StateStore {
         try database.execute("PRAGMA user_version = \(verdict.rawValue)")
     }
 
-    /// A value that this program does not know counts as `wrong`.
+    /// Reads the stored verdict. A value that this program does not know counts as `wrong`.
     func verdict() throws(DiskError) -> Verdict {
         let version = try database.prepare("PRAGMA user_version")
         defer { version.reset() }
         return try version.step() ? Verdict(rawValue: version.integer(0)) ?? .wrong : .intact
     }
 
-    /// A new database is made in memory, and all its pages take the place of the old ones in one transaction.
+    /// Builds a new database in memory, and overwrites all pages of the file with it in one transaction.
     func rebuild(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
         let new = try StateStore(path: ":memory:", cluster: cluster)
         try new.install(state, configuration)

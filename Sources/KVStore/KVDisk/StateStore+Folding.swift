@@ -8,9 +8,9 @@ struct Folding {
     static let keysMax = 32_768
     /// The maximum number of writes between two updates of the table, so that a start has little to replay.
     static let writesMax = 16
-    /// The table of records holds everything through here.
+    /// The revision up to which the table of records is complete.
     private(set) var folded = Revision(1)
-    /// The history holds everything through here.
+    /// The revision up to which the history table is complete.
     private(set) var written = Revision(1)
     /// The changed records by key; nil for a deleted key.
     private(set) var pending: [Key: KeyValue?] = [:]
@@ -31,14 +31,16 @@ struct Folding {
         for event in item.events { pending[event.current.key] = .some(event.kind == .put ? event.current : nil) }
     }
 
-    /// Whether the table must be updated now. History below `revision` is about to be removed.
+    /// Whether the table must be updated now: too many changes are pending, or the history below `revision`, which is
+    /// about to be removed, contains changes that the table lacks.
     func isDue(needs revision: Revision) -> Bool {
         pending.count >= Self.keysMax || writes >= Self.writesMax || revision.rawValue &- 1 > folded.rawValue
     }
 }
 
 extension StateStore {
-    /// One transaction, in key order: neighbours share a page.
+    /// Writes the pending changes to the table of records if that is due. They are written in one transaction and in
+    /// key order, because neighbouring keys share a page.
     func foldIfDue(needs revision: Revision, _ guarded: inout Guarded) throws(DiskError) {
         guard guarded.folding.isDue(needs: revision) else { return }
         let written = guarded.folding.written
@@ -69,8 +71,8 @@ extension StateStore {
             .run()
     }
 
-    /// At startup: brings records to a revision. `isFolded`: the table already has that revision, and records it from
-    /// now on.
+    /// Replays at startup the history that the table of records lacks, which brings `records` up to `revision`.
+    /// `isFolded` is true for a database of format 1, whose table is always complete and has no stored revision yet.
     func replay(
         onto records: inout OrderedTree, through revision: Revision, isFolded: Bool
     ) throws(DiskError) -> Folding {

@@ -8,9 +8,9 @@ extension StateStore {
     /// Beyond this many bytes no more revisions are added to an answer.
     package static let historyBytesMax = 4 << 20
 
-    /// Revisions after one and through another that are still kept, oldest first: some of them, as many as the two
-    /// limits allow, but one at least. A revision that is missing at the front was compacted, or at the end is not
-    /// written yet.
+    /// Returns the stored revisions in the range (`after`, `through`], oldest first. The two limits above may cut the
+    /// result short, but it has at least one revision if there is any. Revisions that are missing at the front were
+    /// compacted.
     package func history(after: Revision, through: Revision) throws(DiskError) -> [RevisionEvents] {
         try rows(after, through) { (row, parts) throws(DiskError) in
             let item = try parts.whole(try revisionEvents(row))
@@ -18,7 +18,7 @@ extension StateStore {
         }
     }
 
-    /// The revisions in this range of the history, as stored bytes.
+    /// Like `history`, but returns the revisions as their stored bytes.
     package func encodedHistory(after: Revision, through: Revision) throws(DiskError) -> [EncodedRevision] {
         try rows(after, through) { (row, parts) throws(DiskError) in
             let item = try parts.whole(try encodedRevision(row))
@@ -54,10 +54,11 @@ extension StateStore {
 }
 
 extension StateStore {
-    /// All revisions up to this one that this member ever had are written.
+    /// The revision up to which history has been written to the database.
     package var writtenRevision: Revision { guarded.withLock { $0.folding.written } }
 
-    /// The times of revisions after this one, in order, and the last time before them, which also holds for this one.
+    /// Returns the recorded times of revisions in order. The first is the last one recorded at or before `revision`,
+    /// which also applies to `revision` itself.
     package func times(after revision: Revision) throws(DiskError) -> [RevisionTime] {
         try recordingHistoryDamage { _ throws(DiskError) in
             let statement = try database.prepare(
@@ -76,7 +77,7 @@ extension StateStore {
         }
     }
 
-    /// Deletes the times of compacted revisions.
+    /// Stores the times of new revisions, and deletes those of compacted revisions.
     func write(_ times: [RevisionTime], compacted: Revision) throws(DiskError) {
         guard !times.isEmpty else { return }
         for mark in times {
@@ -101,6 +102,7 @@ struct HistoryParts {
         isEmpty = try !any.step()
     }
 
+    /// Returns the complete revision: its first row followed by its continuation rows.
     func whole(_ first: RevisionEvents) throws(DiskError) -> RevisionEvents {
         var item = first
         try forEach(of: first.revision) { row throws(DiskError) in
@@ -121,7 +123,8 @@ struct HistoryParts {
         return item
     }
 
-    /// `body` returns the revision of the part.
+    /// Calls `body` with each continuation row of a revision. `body` returns the revision that it decoded, which must
+    /// match.
     private func forEach(
         of revision: Revision, _ body: ([UInt8]) throws(DiskError) -> Revision
     ) throws(DiskError) {

@@ -1,5 +1,5 @@
-// Loads the state database at startup: all of it is read and compared with its checksums. Damage is reported, and
-// another state is fetched; only a database of another cluster or of a newer version is refused.
+// Loads the state database at startup and verifies its checksums. Damage is reported to the caller, so that the state
+// can be fetched from another member. A database of another cluster or of a newer version of Tern is refused.
 import KVCore
 import Raft
 import Synchronization
@@ -9,10 +9,11 @@ extension StateStore {
     enum Found {
         /// Nothing was ever written.
         case nothing
+        /// The state is intact.
         case whole(StateMachine, Configuration)
-        /// Applied index and members are known; other parts are damaged.
+        /// The applied index and the members are known, but other parts are damaged. The text describes the damage.
         case damaged(String, StateMachine, Configuration)
-        /// Nothing in it can be relied on.
+        /// No part of the database can be trusted. The text describes the damage.
         case unknown(String)
     }
 
@@ -74,7 +75,7 @@ extension StateStore {
         }
     }
 
-    /// The row that says how far the state is applied, with its members.
+    /// The contents of the `meta` row: the applied index and other counters, the state's hash, and the members.
     private struct Head {
         var counters: StateCounters
         var hash: UInt64?
@@ -171,6 +172,7 @@ extension StateStore {
         }
     }
 
+    /// The number of rows between two calls of `isWanted`.
     private static var rowsPerQuestion: Int { 1024 }
 
     func decode<T>(

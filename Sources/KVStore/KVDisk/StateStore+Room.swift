@@ -5,6 +5,7 @@ import Raft
 import Synchronization
 
 extension StateStore {
+    /// The free space inside the database file, which later writes reuse.
     package var reusableBytes: Int { reusable.load(ordering: .relaxed) }
 
     func noteReusable() throws(DiskError) {
@@ -18,9 +19,9 @@ extension StateStore {
         reusable.store(max(0, product), ordering: .relaxed)
     }
 
-    /// Retries a write while `wait` returns true, and otherwise throws. The WAL itself may have filled the disk, and a
-    /// checkpoint lets SQLite reuse it. A checkpoint on a full disk wastes writes, so it is not attempted on every
-    /// retry.
+    /// Writes the changes. On a full disk it retries while `wait` returns true, and then throws. The WAL itself may
+    /// have filled the disk, so a checkpoint lets SQLite reuse it. That is tried only after failure 1, 2, 4, 8 and so
+    /// on, because a checkpoint on a full disk wastes writes.
     package func write(_ changes: StateChanges, wait: () -> Bool) throws(DiskError) {
         var failures = 0
         while true {

@@ -26,7 +26,7 @@ extension StateStore {
         ("times", "times(revision INTEGER PRIMARY KEY, unix_ms INTEGER NOT NULL)")
     ]
 
-    /// The result of comparing the database's own list of tables.
+    /// The result of comparing the database's tables with the expected ones.
     struct Schema {
         /// A table that differs from the one that this program makes.
         var altered: String?
@@ -56,14 +56,14 @@ extension StateStore {
         return schema
     }
 
-    /// All or none: a first start may end here.
+    /// Creates the missing tables in one transaction, so that a crash during the first start leaves all or none.
     static func makeTables(_ database: Database) throws(DiskError) {
         try database.transaction { () throws(DiskError) in
             for table in tables { try database.execute("CREATE TABLE IF NOT EXISTS \(table.body)") }
         }
     }
 
-    /// True when nothing was ever written, because the first start ended too early.
+    /// Whether all tables are empty, as they are if the first start was interrupted.
     func isEmpty() throws(DiskError) -> Bool {
         for table in Self.tables {
             let any = try database.prepare("SELECT 1 FROM \(table.name) LIMIT 1")

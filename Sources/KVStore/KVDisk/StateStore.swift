@@ -6,38 +6,43 @@ import KVCore
 import Raft
 import Synchronization
 
-/// The state database of one replica. Safe to call from the log's and the state's thread: a lock keeps whole operations
-/// apart.
+/// The state database of one replica. Both the log's thread and the state's thread may call it, because each operation
+/// holds a lock.
 package final class StateStore: Sendable {
+    /// The mutable fields, which the lock protects.
     struct Guarded {
         var applied = LogIndex.zero
+        /// The revision below which all history rows have been deleted.
         var compacted = Revision.zero
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
         /// The database schema as it was found at startup.
         var schema = Schema()
-        /// The members as of the last write, and as the copy has them.
+        /// The member list as of the last write.
         var present: MembersCopy?
+        /// The member list as it is stored in the separate file.
         var copied: MembersCopy?
     }
+    /// The number of compacted history rows that one write may delete, unless its own size allows more.
     package static let historyRowsPerStep = 4096
     /// A revision with more bytes takes several rows.
     static let historyRowBytesMax = 8 << 20
-    /// The format of the rows. In 1 the table of records was never behind the history; before 3 rows had no checksums;
-    /// before 4 every revision was one row; before 5 the cluster was not stored.
+    /// The version of the row format. Format 2 lets the table of records lag behind the history, 3 adds checksums, 4
+    /// splits large revisions into several rows, and 5 stores the cluster ID.
     static let format: Int64 = 5
     static let formats: ClosedRange<Int64> = 1...5
     let database: Database
     let guarded = Mutex(Guarded())
-    /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
+    /// The free bytes inside the database file as of the last write. Deleted and compacted rows leave this space.
     let reusable = Atomic<Int>(0)
 
     /// The cluster that the state belongs to; nil if it is not known here. It is written with the state and compared at
     /// startup.
     let cluster: UInt64?
+    /// The storage for the copy of the member list; nil if no copy is kept.
     let members: (any MembersMedium)?
-    /// Asked while the database is read; reading ends when it returns false.
+    /// Called periodically while the database is loaded. Loading is cancelled when it returns false.
     let isWanted: @Sendable () -> Bool
 
     /// Opens the database. Throws `.damaged` if the file is not a database at all. In simulations, `vfs` names the
@@ -54,7 +59,8 @@ package final class StateStore: Sendable {
         guarded.withLock { $0.schema = schema }
     }
 
-    /// A file that is no database is set aside: a new one takes its place and waits for another state.
+    /// Opens the database. If the file is not a usable database, calls `setAside` and returns a new store that is
+    /// marked as damaged until `install` fills it.
     package static func open(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
         setAside: () throws(DiskError) -> Void
@@ -67,8 +73,8 @@ package final class StateStore: Sendable {
         return store
     }
 
-    /// Opens the database. A file that is not a database is left untouched: an empty store stands in for it until it is
-    /// known whether this member can get its state elsewhere.
+    /// Opens the database. If the file is not a usable database, leaves it untouched and returns an empty in-memory
+    /// store. The caller can then find out whether this member can get its state elsewhere.
     static func openOrStandIn(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -124,7 +130,7 @@ package final class StateStore: Sendable {
         }
     }
 
-    /// Replaces everything, synced when it returns. A damaged database is rebuilt from scratch.
+    /// Replaces the whole state and syncs it. A damaged database is rebuilt from scratch.
     package func install(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
         try recordingDamage { guarded throws(DiskError) in
             if guarded.damage != nil {
@@ -163,7 +169,7 @@ package final class StateStore: Sendable {
         return try result.get()
     }
 
-    /// A new store, before anything was applied.
+    /// Initializes a new store with its first configuration.
     func create(_ configuration: Configuration) throws(DiskError) {
         try database.transaction { () throws(DiskError) in
             try writeMeta(StateCounters(), nil, configuration, [])
@@ -246,7 +252,8 @@ extension StateStore {
         ).bind(1, writer.bytes).bind(2, peers).bind(3, directory.bytes).run()
     }
 
-    /// Removes a limited number of rows, more than a batch adds: later batches remove the rest.
+    /// Deletes at most `rows` history rows below `revision`, and leaves the rest to later batches. Rows that the table
+    /// of records still needs are kept.
     private func trimHistory(to revision: Revision, rows: Int, _ guarded: inout Guarded) throws(DiskError) {
         guard revision > guarded.compacted else { return }
         let statement = try database.prepare("SELECT min(revision) FROM history")

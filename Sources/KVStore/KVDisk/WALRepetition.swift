@@ -14,16 +14,15 @@ struct WALRepetition {
     private static let frameHeadBytes = 24
     private static let magic: UInt32 = 0x377f_0682
     private static let pageBytesMax = 65_536
-    /// The size of one write. SQLite's own file layer accepts less than 128 KiB at once, as no page is larger than half
-    /// of that.
+    /// The size of one write. SQLite's default VFS accepts only writes of less than 128 KiB.
     private static let pieceBytes = 64 << 10
 
     private let file: UnsafeMutablePointer<sqlite3_file>
     private let methods: sqlite3_io_methods
     private let path: String
 
-    /// Rewrites the WAL of the database at this path, through the named file system of SQLite's. Does nothing without a
-    /// WAL.
+    /// Rewrites the WAL of the database at this path, through the SQLite VFS with this name. Does nothing if there is
+    /// no WAL.
     static func run(_ databasePath: String, vfs name: String?) throws(DiskError) {
         let path = databasePath + "-wal"
         guard databasePath != ":memory:", let files = sqlite3_vfs_find(name) else { return }
@@ -83,6 +82,7 @@ struct WALRepetition {
     private func read(_ bytes: inout [UInt8], at offset: Int) throws(DiskError) -> Bool {
         let count = Int32(bytes.count)
         let code = bytes.withUnsafeMutableBytes { methods.xRead?(file, $0.baseAddress, count, Int64(offset)) }
+        // This is SQLITE_IOERR_SHORT_READ.
         if code == SQLITE_IOERR | 2 << 8 { return false }
         try check(code, "read")
         return true
