@@ -6,7 +6,7 @@ package struct DecodeError: Error, Hashable, Sendable {
     package init() {}
 }
 
-/// Appends values to bytes.
+/// Encodes values by appending them to a byte array.
 package struct ByteWriter: Sendable {
     package var bytes: [UInt8] = []
     package init() {}
@@ -15,6 +15,7 @@ package struct ByteWriter: Sendable {
     package mutating func put(byte: UInt8) { bytes.append(byte) }
     package mutating func put(flag: Bool) { bytes.append(flag ? 1 : 0) }
 
+    /// Writes an unsigned number as a varint.
     package mutating func put(_ value: UInt64) {
         var rest = value
         while rest >= 0x80 {
@@ -28,6 +29,7 @@ package struct ByteWriter: Sendable {
     package mutating func put(_ value: Int64) { put(UInt64(bitPattern: (value << 1) ^ (value >> 63))) }
     package mutating func put(count: Int) { put(UInt64(count)) }
 
+    /// Writes a number as 8 little-endian bytes.
     package mutating func put(fixed value: UInt64) {
         for shift in stride(from: UInt64(0), to: 64, by: 8) { bytes.append(UInt8(truncatingIfNeeded: value >> shift)) }
     }
@@ -50,7 +52,7 @@ package struct ByteWriter: Sendable {
     }
 }
 
-/// A number in groups of seven bits, the lowest first.
+/// Decodes a varint: a number in groups of seven bits, the lowest group first.
 @inline(__always)
 func varint(_ byte: () throws(DecodeError) -> UInt8) throws(DecodeError) -> UInt64 {
     var value: UInt64 = 0
@@ -66,7 +68,7 @@ func varint(_ byte: () throws(DecodeError) -> UInt8) throws(DecodeError) -> UInt
     throw DecodeError()
 }
 
-/// Takes values from bytes.
+/// Decodes the values that `ByteWriter` wrote.
 package struct ByteReader: Sendable {
     private let bytes: [UInt8]
     private var position: Int

@@ -1,6 +1,6 @@
 // The commands in Raft entries, and their binary encoding. The proposer encodes a `ClientProposal`, and the leader
 // prepends the format version and the log time (the store's replicated clock). The cluster raises the format version
-// once every member supports the next one. A member that meets an unknown version stops.
+// once every member supports the next one. A member stops when it reads an entry of a version that it does not know.
 import Raft
 
 /// One command of the log.
@@ -13,7 +13,9 @@ package enum Command: Hashable, Sendable {
     case keepAlive([LeaseID])
     /// Proposed by the leader: removes each of these leases whose deadline has passed in log time.
     case expireLeases([LeaseID])
+    /// Registers the proposer's client ID, so that its retried proposals can be recognized.
     case openSession
+    /// Proposed by the leader: removes each of these sessions that has been idle for longer than the given time.
     case expireSessions([ClientID], idleMilliseconds: Int64)
     /// A command that only advances log time.
     case tick
@@ -34,10 +36,10 @@ package struct ClientProposal: Hashable, Sendable {
     }
 }
 
-/// The data of an entry: version, log time, proposal.
+/// The layout of an entry's data: format version, log time, then the encoded proposal.
 package enum EntryFormat {
     package static let oldest: UInt8 = 1
-    /// Masters store definitions compressed from this version on: older ones could not read them.
+    /// From this version on, masters may store values compressed. Older masters could not read such values.
     package static let compressedValues: UInt8 = 2
     /// Masters encrypt values from this version on, if they are configured to.
     package static let encryptedValues: UInt8 = 3
@@ -45,10 +47,10 @@ package enum EntryFormat {
     /// once that version is committed.
     package static let newest: UInt8 = 3
 
-    /// The version of an entry's data; nil where it has none.
+    /// The format version of an entry's data; nil if the entry carries no command.
     package static func version(of entry: Entry) -> UInt8? { entry.kind == .normal ? entry.data.first : nil }
 
-    /// The data of an entry from an encoded proposal.
+    /// Builds the data of an entry from an encoded proposal.
     package static func entry(
         logTime: Int64, proposal: [UInt8], version: UInt8 = EntryFormat.oldest
     ) -> [UInt8] {
@@ -66,7 +68,7 @@ package enum EntryFormat {
         return writer.bytes
     }
 
-    /// The whole proposal; bytes left over are refused.
+    /// Decodes a proposal. Throws if bytes are left over.
     package static func decode(_ reader: inout ByteReader) throws(DecodeError) -> ClientProposal {
         let proposal = ClientProposal(id: try reader.proposalID(), command: try reader.command())
         guard reader.isAtEnd else { throw DecodeError() }

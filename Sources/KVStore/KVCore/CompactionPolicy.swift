@@ -5,7 +5,7 @@
 package enum CompactionPolicy: Hashable, Sendable {
     /// Compacts only when a client asks.
     case never
-    /// Removes history of this age, up to one period late (`periodMilliseconds`).
+    /// Removes history that is older than this. The removal may be up to `periodMilliseconds` late.
     case age(milliseconds: Int64)
     /// Removes all but this many of the newest revisions.
     case revisions(Int64)
@@ -15,7 +15,8 @@ package enum CompactionPolicy: Hashable, Sendable {
     /// The number of points in time that are remembered for `age`.
     static let samplesMax: Int64 = 64
 
-    /// Time between two compactions: for a short age the age itself, for a long one an hour, or more.
+    /// The time between two compactions. For `age` it is the age itself, capped at an hour. It is longer only if the
+    /// age would otherwise need more than `samplesMax` samples.
     var periodMilliseconds: Int64 {
         switch self {
         case .never: Self.hourMilliseconds
@@ -25,7 +26,8 @@ package enum CompactionPolicy: Hashable, Sendable {
     }
 }
 
-/// The newest revision at some earlier moments, as far back as the policy needs. Lost when the leader changes.
+/// Records which revision was current at earlier times, as far back as the policy needs. A new leader starts without
+/// samples.
 struct RevisionSamples: Sendable {
     private var samples: [(time: Int64, revision: Revision)] = []
 

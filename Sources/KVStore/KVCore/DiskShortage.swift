@@ -6,8 +6,11 @@ import Raft
 
 /// Tracks which members are low on disk space, as far as this member knows.
 struct DiskShortage: Sendable {
+    /// The interval at which a report of low space is repeated.
     static let tellMilliseconds: Int64 = 1000
+    /// The time for which a report stays valid.
     static let freshMilliseconds = 3 * tellMilliseconds
+    /// The time between two attempts to transfer leadership because of low space.
     static let handOverMilliseconds: Int64 = 5000
     /// How long a leader waits before it transfers leadership, so that other members can report low space first.
     static let hearMilliseconds = 2 * tellMilliseconds
@@ -59,8 +62,9 @@ extension ReplicaCore {
         shortage.isAnyLow && raft.configuration.withData.outcome { !shortage.isLow($0, own: id, at: now) } != .won
     }
 
-    /// On each tick a follower reports to the leader while its disk is low, and once more when it is not any longer. A
-    /// leader tells all members in the same way whether to refuse growth.
+    /// Sends the reports on disk space; called on each tick. A follower reports to the leader every second while its
+    /// disk is low, and once more when it has space again. In the same way the leader tells all members whether to
+    /// refuse growth.
     mutating func tellRoom() {
         guard let leader = raft.leader else { return }
         let isLeading = leader == id, message: Bool = isLeading ? isShortOfRoom : shortage.isLow
@@ -87,6 +91,7 @@ extension ReplicaCore {
         shortage.refusesUntil = isRefused ? now + DiskShortage.freshMilliseconds : .min
     }
 
+    /// Transfers leadership from a leader that is low on space to the most up-to-date voter that is not.
     private mutating func handOverForRoom() {
         guard shortage.isLow, now >= shortage.nextHandOver, raft.transferTargetID == nil else { return }
         let able = raft.followers.filter { follower in

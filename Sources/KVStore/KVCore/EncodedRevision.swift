@@ -28,11 +28,11 @@ package struct EventView {
 /// The encoded changes of one revision, in one or more parts. Every part has been validated.
 package struct EncodedRevision: Sendable {
     package let revision: Revision
-    /// The bytes after the changes of the last part.
+    /// The range of the bytes that follow the changes in the last part.
     package private(set) var rest: Range<Int>
     private var parts: [[UInt8]]
 
-    /// Throws `DecodeError` for bytes that do not begin with one part of a revision.
+    /// Validates one part of a revision. Throws `DecodeError` if the bytes do not begin with one.
     package init(_ part: [UInt8]) throws {
         (revision, rest) = try EncodedRevision.walk(part) { _ in }
         parts = [part]
@@ -46,7 +46,7 @@ package struct EncodedRevision: Sendable {
         rest = more.rest
     }
 
-    /// Every change in order, with its position.
+    /// Calls `body` with the position and a view of each change, in order.
     package func forEach(_ body: (Int, EventView) throws -> Void) throws {
         var place = 0
         for part in parts {
@@ -69,7 +69,7 @@ package struct EncodedRevision: Sendable {
 }
 
 extension RevisionEvents {
-    /// Every change in order, with its position, in the same form as encoded ones.
+    /// Calls `body` with the position and a view of each change, like `EncodedRevision.forEach`.
     package func forEach(_ body: (Int, EventView) throws -> Void) rethrows {
         for (place, event) in events.enumerated() {
             try event.current.withView { current in
@@ -97,7 +97,7 @@ extension KeyValue {
     }
 }
 
-/// Reads views as `ByteReader` reads values.
+/// Decodes the same format as `ByteReader`, but returns pointers into the buffer instead of copies.
 private struct ViewReader {
     private let bytes: UnsafeRawBufferPointer
     private(set) var position = 0

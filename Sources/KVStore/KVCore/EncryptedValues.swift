@@ -2,9 +2,9 @@
 // `ValueOpener` decrypts on read. Views for the etcd interface have no opener, so etcd clients see the ciphertext. No
 // I/O.
 
-/// Decrypts values of views.
+/// Decrypts the values that a `KVView` returns.
 package protocol ValueOpener: AnyObject, Sendable {
-    /// The record with its value decrypted, or as it is when that is not possible.
+    /// Returns the record with its value decrypted, or unchanged if it cannot be decrypted.
     func opened(_ record: KeyValue) -> KeyValue
     /// Whether this value should be rewritten, because it uses an old key or is not encrypted.
     func isStale(_ record: KeyValue) -> Bool
@@ -25,20 +25,20 @@ extension KVEvent {
 }
 
 extension KVView {
-    /// A record with its value decrypted.
+    /// Returns the record with its value decrypted, if this view has an opener.
     package func opened(_ record: KeyValue) -> KeyValue {
         record.isEncrypted ? opener?.opened(record) ?? record : record
     }
 
-    /// A record as it is stored.
+    /// Returns a record without decrypting its value.
     package func stored(_ key: Key) -> KeyValue? { tree.get(key) }
 
-    /// Visits records as they are stored.
+    /// Visits records without decrypting their values.
     package func forEachStored(_ range: KeyRange, _ body: (KeyValue) throws -> Bool) rethrows {
         try tree.forEach(range, body)
     }
 
-    /// Whether the value of a key should be written again although its content stays.
+    /// Whether the key's value should be rewritten only to encrypt it with the current key.
     package func isStale(_ key: Key) -> Bool {
         guard allowsEncryptedValues, let opener, let record = tree.get(key) else { return false }
         return opener.isStale(record)

@@ -1,6 +1,6 @@
-// An in-memory window of the most recent changes, with the values that they replaced. Watches resume from it, and reads
-// of past revisions undo it. It is limited in revisions and bytes; older changes are only on disk. It is never the
-// source of the current state.
+// An in-memory window of the most recent changes, with the values that they replaced. Watches resume from it, and a
+// read at a past revision undoes its changes. It is limited in revisions and bytes; older changes are only on disk. It
+// is never the source of the current state.
 
 /// All the changes of one revision.
 package struct RevisionEvents: Hashable, Sendable {
@@ -34,7 +34,7 @@ package struct RevisionEvents: Hashable, Sendable {
 }
 
 extension [RevisionEvents] {
-    /// Appends a revision; a further part of the last one is joined to that.
+    /// Appends a revision, or merges `item` into the last element if it is another part of the same revision.
     package mutating func join(_ item: RevisionEvents) {
         if let last = indices.last, self[last].revision == item.revision {
             self[last].events += item.events
@@ -61,7 +61,7 @@ package struct EventWindow: Sendable {
     static let blockMax = 128
     private var revisionsMax = EventWindow.revisionsMaxDefault
     private var bytesMax = EventWindow.bytesMaxDefault
-    /// Changes after this revision are all here.
+    /// The window contains all changes after this revision.
     package private(set) var floor: Revision
     package private(set) var bytes = 0
     package private(set) var count = 0
@@ -75,7 +75,7 @@ package struct EventWindow: Sendable {
 
     package var last: Revision { Revision(floor.rawValue &+ Int64(count)) }
 
-    /// Adds the next revision; a gap would be a broken invariant of the state machine.
+    /// Appends the next revision. A gap is a bug in the state machine and traps.
     package mutating func append(_ item: RevisionEvents) { append(item, bytes: item.bytes) }
 
     /// Appends the next revision, whose size is `itemBytes`.
@@ -107,7 +107,7 @@ package struct EventWindow: Sendable {
         if floor < revision { floor = revision }
     }
 
-    /// Every revision after `revision`, oldest first; nil when some of them are gone.
+    /// Returns all revisions after `revision`, oldest first; nil if some of them were dropped.
     package func after(_ revision: Revision) -> [RevisionEvents]? {
         guard revision >= floor else { return nil }
         let skipped = Int(clamping: revision.rawValue &- floor.rawValue)
@@ -122,7 +122,7 @@ package struct EventWindow: Sendable {
         return items
     }
 
-    /// Returns the first block once all its revisions are dropped.
+    /// Drops the oldest revision. If that uses up the first block, the block is removed and returned.
     @discardableResult
     private mutating func dropFirst() -> [RevisionEvents]? {
         bytes -= blocks[0][head].bytes

@@ -33,7 +33,7 @@ package struct Hash64: Sendable {
     }
 }
 
-/// Scatters a number over 64 bits.
+/// Hashes a single number.
 package func mix64(_ value: UInt64) -> UInt64 {
     var hash = Hash64()
     hash.add(value)

@@ -29,7 +29,7 @@ package struct KVView: Sendable {
 
     package func get(_ key: Key) -> KeyValue? { tree.get(key).map { opened($0) } }
 
-    /// Visits records in key order; the body answers false to stop.
+    /// Visits records in key order until `body` returns false.
     package func forEach(_ range: KeyRange, _ body: (KeyValue) throws -> Bool) rethrows {
         if opener == nil { return try tree.forEach(range, body) }
         try tree.forEach(range) { try body(opened($0)) }
@@ -37,8 +37,8 @@ package struct KVView: Sendable {
 
     package func count(_ range: KeyRange) -> Int { tree.count(range) }
 
-    /// Serves a range request at this view's revision (`request.revision` is ignored here). As in etcd, `count` is of
-    /// the whole range, before bounds on revisions and before the limit.
+    /// Serves a range request at this view's revision, ignoring `request.revision`. As in etcd, the result's `count`
+    /// covers the whole range, regardless of the revision filters and the limit.
     package func range(_ request: RangeRequest) -> RangeResult {
         let total = Int64(tree.count(request.range))
         if request.countOnly { return RangeResult(items: [], more: false, count: total) }
@@ -58,6 +58,8 @@ package struct KVView: Sendable {
         return stopsEarly ? min(total, Int(clamping: request.limit)) : total
     }
 
+    /// Returns the matching records in key order, with one more than `limit` if there is one, so that the caller can
+    /// set `more`.
     private func filtered(_ request: RangeRequest, limit: Int) -> [KeyValue] {
         var items: [KeyValue] = []
         if let key = request.range.single {
@@ -132,6 +134,7 @@ private struct Best {
 }
 
 extension RangeRequest {
+    /// Whether the request asks for an order other than ascending keys.
     var isSorted: Bool { sortTarget != .key || sortOrder == .descending }
 
     var isFiltered: Bool { modRevisions != nil || createRevisions != nil }
@@ -144,6 +147,7 @@ extension RangeRequest {
         }
     }
 
+    /// Whether the record passes the request's revision filters.
     func admits(_ item: KeyValue) -> Bool {
         (modRevisions.map { $0.contains(item.modRevision.rawValue) } ?? true)
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
@@ -166,6 +170,6 @@ extension RangeRequest {
 package enum ReadError: Error, Hashable, Sendable {
     /// History below this revision is gone.
     case compacted(Revision)
-    /// The store has not reached the revision; it is at this one.
+    /// The store has not reached the requested revision. The payload is its current revision.
     case future(Revision)
 }

@@ -2,6 +2,7 @@
 // machine the other members are probably delayed too, so a silent member is probably still alive.
 
 struct Lateness: Sendable {
+    /// The two largest delays within one period of `spanMilliseconds`.
     private struct Span: Sendable {
         var worst: Int64 = 0
         var second: Int64 = 0

@@ -8,7 +8,7 @@ package struct Lease: Hashable, Sendable {
     package var ttlMilliseconds: Int64
     /// The time at which the lease expires, in log time.
     package var deadline: Int64
-    /// The keys that are deleted with it, in order.
+    /// The keys that are deleted when the lease ends.
     package var keys: Set<Key>
 
     package init(id: LeaseID, ttlMilliseconds: Int64, deadline: Int64, keys: Set<Key> = []) {
@@ -68,7 +68,7 @@ package struct LeaseTable: Sendable {
         leases[id]?.keys.remove(key)
     }
 
-    /// Leases whose deadline log time has reached, in order.
+    /// The leases whose deadline is at or before `logTime`, sorted by ID.
     package func expired(at logTime: Int64) -> [LeaseID] {
         leases.values.filter { $0.deadline <= logTime }.map(\.id).sorted()
     }

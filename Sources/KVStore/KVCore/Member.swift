@@ -2,7 +2,7 @@
 // directory says how to reach them. It is replicated through the log, so every member has the same list.
 import Raft
 
-/// How to reach a peer.
+/// A member's name and addresses.
 package struct Member: Hashable, Sendable {
     package var id: PeerID
     package var name: String
@@ -24,7 +24,7 @@ package struct Member: Hashable, Sendable {
         self.staysLearner = staysLearner
     }
 
-    /// `host:port` as URLs have it: an IPv6 address in brackets.
+    /// Formats `host:port` as in a URL, with an IPv6 address in brackets.
     package static func authority(_ host: String, _ port: Int) -> String {
         host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }

@@ -10,10 +10,10 @@ import Raft
 /// The data directory IDs of the members that bootstrapped a cluster together.
 package typealias Founders = [PeerID: UInt64]
 
-/// The question of a member with an empty disk.
+/// The question that a member with an empty disk sends to the others: may it start?
 package struct FoundingQuestion: Hashable, Sendable {
     package var member: PeerID
-    /// The ID of its data directory; an emptied directory gets another one.
+    /// The ID of the member's data directory. A directory that was emptied gets a new ID.
     package var directory: UInt64
     /// The asking member was added to a running cluster.
     package var joins: Bool
@@ -36,12 +36,14 @@ package enum FoundingAnswer: Hashable, Sendable {
     case isUnknown
     /// The answering member has data, and the asking member may have taken part.
     case tookPart
-    /// No answer now: ask it again, or another member.
+    /// The answering member cannot tell yet. Ask it again later, or ask another member.
     case cannotTell
 }
 
-/// The other members' answers to a member with an empty disk, and their result.
+/// Collects the other members' answers to a member with an empty disk, and derives a verdict.
 package struct Newcomer: Hashable, Sendable {
+    /// `open`: not decided yet. `isNew`: the member may start. `tookPart`: it may have lost its disk and must not
+    /// start.
     package enum Verdict: Hashable, Sendable { case open, isNew, tookPart }
     package private(set) var verdict = Verdict.open
     /// The founders of the cluster, once this member is one of them.
@@ -49,12 +51,14 @@ package struct Newcomer: Hashable, Sendable {
     /// The number of the current round of questions; an answer belongs to the round in which its question was sent.
     package private(set) var round = 0
     package let question: FoundingQuestion
-    /// The other members with data; a witness stores none.
+    /// The other members, except the witness, which stores no data.
     private let others: Set<PeerID>
+    /// The members that answered that they have no data, with their directory IDs.
     private var empty: Founders = [:]
+    /// The members that repeated that answer in the current round.
     private var confirmed: Set<PeerID> = []
 
-    /// `members` are those of the new cluster, or of the running one that this member joins.
+    /// `members` lists the members of the new cluster, or of the running cluster that this member joins.
     package init(_ question: FoundingQuestion, members: [PeerID], witness: PeerID?) {
         self.question = question
         others = Set(members).subtracting([question.member, witness].compactMap { $0 })
@@ -75,6 +79,8 @@ package struct Newcomer: Hashable, Sendable {
         }
     }
 
+    /// Records an answer of "no data". Once all other members have given it, a new round begins. When all repeat it in
+    /// that round with the same directory ID, the cluster may be bootstrapped.
     private mutating func note(_ directory: UInt64, of peer: PeerID, asked: Int) {
         guard others.contains(peer) else { return }
         if empty.updateValue(directory, forKey: peer) != directory {
@@ -90,25 +96,27 @@ package struct Newcomer: Hashable, Sendable {
         founders = empty.merging([question.member: question.directory]) { $1 }
     }
 
-    /// Whether the member must ask at all. A witness may lose its disk: it does not count before it has caught up.
+    /// Whether the member must ask before it starts. A witness never asks: it may safely lose its disk, because it does
+    /// not count until it has caught up.
     package static func mustAsk(_ restored: Restored, isWitness: Bool, members: Int, joins: Bool) -> Bool {
         restored.isBlank && !isWitness && (joins || members > 1)
     }
 }
 
 extension ReplicaCore {
-    /// The answer of a member with data to a newcomer. Nil means that it must first confirm its state with a
-    /// linearizable read; if the result is still nil then, the answer is `isUnknown`. `hasJoined` says that this member
-    /// was added to a running cluster, and does not know its founders.
+    /// Returns the answer of a member with data to a member with an empty disk. Nil means that the caller must do a
+    /// linearizable read and call again; if the result is still nil, the answer is `isUnknown`. `hasJoined` means that
+    /// this member was added to a running cluster and so does not know its founders.
     package func answer(_ question: FoundingQuestion, founders: Founders, hasJoined: Bool) -> FoundingAnswer? {
         let members = raft.configuration
         if members.former.contains(question.member) { return .tookPart }
-        // A learner has no vote: one that lost its disk fetches everything again.
+        // A learner has no vote, so after losing its disk it can simply fetch everything again.
         if question.joins { return members.isVoter(question.member) ? .tookPart : nil }
         if founders[question.member] == question.directory { return .founded(founders) }
-        // The state knows the members that took part before the log's base.
+        // Only the state records which members took part before the log's first entry.
         guard !awaitsState else { return .cannotTell }
-        // Clusters that were founded before directories had numbers know their members by the replicated directory.
+        // A cluster from before directory IDs existed has no founders. There, a voter is new only if the replicated
+        // member directory does not list it.
         guard founders.isEmpty, members.isVoter(question.member), state.members[question.member] == nil else {
             return .tookPart
         }

@@ -4,8 +4,8 @@
 import Glibc
 import Synchronization
 
-/// A node: a leaf holds records, an inner node holds children and the smallest key of each child but the first.
-/// Unchecked because it is mutable only while exactly one tree, on one thread, can reach it.
+/// A node of the tree. A leaf holds records; an inner node holds children, and a lower bound on the keys of each child
+/// except the first. It is `@unchecked Sendable` because it is changed only while a single tree references it.
 final class TreeNode: @unchecked Sendable {
     var records: [KeyValue]
     var separators: [Key]
@@ -147,7 +147,7 @@ extension OrderedTree {
         return max(0, upper - rank(range.lower))
     }
 
-    /// Visits the records of a range in key order until the body answers false.
+    /// Visits the records of a range in key order until `body` returns false.
     package func forEach(_ range: KeyRange, _ body: (KeyValue) throws -> Bool) rethrows {
         _ = try Self.visit(root, from: range.lower, upTo: range.upper, body)
     }
@@ -211,8 +211,8 @@ extension OrderedTree {
         return (nil, node.records.count > widthMax ? splitLeaf(node, appending: i == node.count - 1) : nil)
     }
 
-    /// Splits a full leaf. When appending, the left one stays full, so that keys that arrive in order leave full
-    /// leaves.
+    /// Splits an overfull leaf in half. If the new key was the last one, the left leaf stays full instead, so that keys
+    /// that arrive in order fill their leaves.
     private static func splitLeaf(_ node: TreeNode, appending: Bool) -> Split {
         let middle = appending ? widthMax : node.records.count / 2
         let right = TreeNode(records: Array(node.records[middle...]))
@@ -233,7 +233,7 @@ extension OrderedTree {
         return Split(separator: separator, right: right)
     }
 
-    /// The key must be there.
+    /// Removes a key from a subtree. The key must exist.
     private static func remove(_ node: inout TreeNode, _ key: Key) -> KeyValue {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
         node.count -= 1
@@ -247,6 +247,7 @@ extension OrderedTree {
         return previous
     }
 
+    /// Merges an underfull child with a neighbour, if both fit into one node.
     private static func mergeChild(_ node: TreeNode, _ index: Int) {
         guard node.children.count > 1 else { return }
         let left = index > 0 ? index - 1 : index

@@ -1,7 +1,7 @@
 // Bulk-loads an `OrderedTree` from records that arrive in key order, from disk or from a snapshot. It fills leaves
 // completely and needs no searches or copies. It must fail if the records are out of order.
 
-/// Takes records, then is finished once.
+/// Call `append` for each record, then `finish` once.
 package struct OrderedTreeBuilder {
     private var leaves: [TreeNode] = []
     private var records: [KeyValue] = []

@@ -50,6 +50,7 @@ extension ByteWriter {
         put(flag: result.succeeded)
         put(result.revision.rawValue)
         put(list: result.results) { writer, one in
+            // A delete is stored as its count + 1, and a put as 0.
             if case .delete(let count, _) = one { writer.put(count &+ 1) } else { writer.put(Int64(0)) }
         }
     }

@@ -30,7 +30,8 @@ extension Txn {
         }
     }
 
-    /// The result with the answers in their places; those that are missing are left to `missing`.
+    /// Returns `result` with each past-revision read replaced by its entry in `answers`. Reads without an entry are
+    /// appended to `missing`.
     package func filled(
         _ result: TxnResult, _ answers: [RangeRequest: RangeResult], missing: inout [RangeRequest]
     ) -> TxnResult {

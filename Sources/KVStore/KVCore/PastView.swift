@@ -7,7 +7,7 @@ package struct PastView: Sendable {
     package let revision: Revision
     private let snapshot: StoreSnapshot
     private let range: KeyRange
-    /// The records at `revision` of keys that changed later.
+    /// For each key that changed after `revision`, its record at `revision`; nil if the key did not exist then.
     private var before: [Key: KeyValue?] = [:]
     /// The revision up to which changes have been added.
     package private(set) var seen: Revision
@@ -22,7 +22,7 @@ package struct PastView: Sendable {
         seen = revision
     }
 
-    /// The last revision that must be handed in; nil when nothing is missing any more.
+    /// The revision up to which the caller must add changes; nil if the in-memory window has the rest.
     package var needsThrough: Revision? { seen < snapshot.window.floor ? snapshot.window.floor : nil }
 
     /// Adds the changes of the next revision. Returns false if `item` is any other revision.
@@ -55,6 +55,6 @@ package struct PastView: Sendable {
 extension StoreSnapshot {
     /// Changes after this revision are in memory.
     package var windowFloor: Revision { window.floor }
-    /// Every revision after `revision`, oldest first; nil when the window does not reach so far.
+    /// Returns all revisions after `revision`, oldest first; nil if the window does not reach back that far.
     package func recent(after revision: Revision) -> [RevisionEvents]? { window.after(revision) }
 }

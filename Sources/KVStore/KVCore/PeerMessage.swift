@@ -2,7 +2,7 @@
 // may lose, repeat or reorder any of them. Decoding malformed bytes throws and never traps.
 import Raft
 
-/// A proposal that another peer should append.
+/// A proposal that a follower forwards to the leader.
 package struct ForwardedProposal: Hashable, Sendable {
     package var serial: UInt64
     package var fence: Term?
@@ -15,13 +15,14 @@ package struct ForwardedProposal: Hashable, Sendable {
     }
 }
 
-/// A piece of a snapshot. The last one has `message`, which Raft receives when all pieces have arrived.
+/// One chunk of a snapshot. Only the last chunk has `message`, which is passed to Raft when all chunks have arrived.
 package struct SnapshotChunk: Hashable, Sendable {
+    /// Identifies the transfer to which this chunk belongs.
     package var transfer: UInt64
     package var sequence: UInt64
     package var data: [UInt8]
     package var message: Message?
-    /// The snapshot replaces a wrong state: the receiver's log stays.
+    /// Whether the snapshot replaces a wrong state. The receiver then keeps its log.
     package var isRepair = false
 
     package init(
@@ -39,10 +40,10 @@ package struct SnapshotChunk: Hashable, Sendable {
 package enum PeerMessage: Hashable, Sendable {
     case raft(Message)
     case propose([ForwardedProposal])
-    /// These proposals were not appended: the sender is not the leader, or its log is full.
+    /// The proposals with these serial numbers were not appended: the sender is not the leader, or its log is full.
     case proposeRefused([UInt64])
     case snapshotChunk(SnapshotChunk)
-    /// The receiver's answer to a snapshot piece. `next` is the piece that it wants, or nil to abort.
+    /// The response to a snapshot chunk. `next` is the number of the chunk that the receiver wants, or nil to abort.
     case snapshotAnswer(transfer: UInt64, next: UInt64?)
     /// To the leader: a membership change. There is no reply; the Raft configuration shows the result.
     case change(MemberChange)
@@ -52,12 +53,12 @@ package enum PeerMessage: Hashable, Sendable {
     case stateVerdict(LogIndex, hash: UInt64)
     /// To the leader: the sender's state is corrupt, and it asks for a snapshot.
     case stateWanted
-    /// To the leader: the newest version of entries that the sender understands.
+    /// To the leader: the newest entry format version that the sender supports and needs.
     case understands(UInt8)
     /// To a witness, which does not store commands: the members' addresses, as of this entry.
     case directory(LogIndex, [Member])
-    /// To the leader: whether little space is left on the sender's disk. Repeated while it is, and sent once when it is
-    /// not any longer.
+    /// To the leader: whether the sender's disk is low on space. Repeated while that is true, and sent once more when
+    /// it ends.
     case diskLow(Bool)
     /// From the leader: whether to refuse proposals that make the state grow. Repeated like `diskLow`.
     case growthRefused(Bool)
@@ -69,7 +70,7 @@ package enum PeerMessage: Hashable, Sendable {
 /// A requested change of members or leadership.
 package enum MemberChange: Hashable, Sendable {
     case addLearner(PeerID)
-    /// A learner that is a witness.
+    /// Adds a witness, at first as a learner.
     case addWitness(PeerID)
     case promote(PeerID)
     case remove(PeerID)

@@ -1,13 +1,13 @@
 // Reads a large key range in chunks of limited size, all from one snapshot. Each chunk is read on demand. A sort order
 // other than by key needs the whole range before the first chunk.
 
-/// A cursor over the rest of a range. It stays valid while the store changes.
+/// A cursor over a range. It stays valid while the store changes.
 package struct RangePieces: Sendable {
     package struct Piece: Hashable, Sendable {
         package var items: [KeyValue] = []
         package var isLast = false
-        /// Whether the limit left records out. Like the count, it describes the whole range, and only the last piece
-        /// has it.
+        /// Whether the request's limit left records out. Like `count`, it describes the whole range and is set only in
+        /// the last piece.
         package var more = false
         package var count: Int64 = 0
     }
@@ -22,8 +22,9 @@ package struct RangePieces: Sendable {
     private var left: Int64
     /// The number of records that may still have to be visited.
     private var visitsLeft: Int
-    /// All records in an order other than the keys', and how many of them were returned.
+    /// The complete result, if the request asks for an order other than ascending keys.
     private var sorted: RangeResult?
+    /// The number of records in `sorted` that were already returned.
     private var given = 0
 
     /// A piece ends with the record that reaches `bytesMax`.
@@ -39,6 +40,7 @@ package struct RangePieces: Sendable {
     /// The maximum number of records that the next piece visits.
     package var visits: Int { request.isSorted ? visitsLeft : min(visitsLeft, Self.visitsMax) }
 
+    /// Reads the next piece.
     package mutating func take() -> Piece {
         if request.countOnly { return Piece(isLast: true, count: view.range(request).count) }
         return request.isSorted ? takeSorted() : takeNext()

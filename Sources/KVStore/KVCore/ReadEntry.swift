@@ -1,11 +1,11 @@
-// A decoded log entry with an estimate of the work to apply it. Expensive commands run on another thread (`Execution`).
-// The estimate is the same on every member, but each member chooses the thread itself.
+// A decoded log entry, and an estimate of the work to apply it. An expensive command runs on another thread (see
+// `Execution`). The choice of thread is local to each member and does not affect the result.
 import Raft
 
-/// An entry, decoded once.
+/// A log entry with its decoded command, so that it is decoded only once.
 struct ReadEntry: Sendable {
     enum Content: Sendable {
-        /// No command.
+        /// The entry has no command, for example because it is a configuration.
         case nothing
         case refused(Refusal)
         case proposal(ClientProposal)
@@ -38,7 +38,7 @@ struct ReadEntry: Sendable {
 }
 
 extension StateMachine {
-    /// An upper bound of the keys that the entry deletes or visits, besides those that it names.
+    /// An upper bound on the keys that the entry deletes or visits through ranges and leases. Single keys do not count.
     func work(_ read: ReadEntry) -> Int {
         guard case .proposal(let proposal) = read.content, !read.entry.isFenced else { return 0 }
         switch proposal.command {

@@ -15,10 +15,11 @@ extension Txn {
     }
 }
 
-/// The ranges that will be read, chosen by the comparisons.
+/// A read-only transaction whose comparisons are already evaluated, so that its cost is known before it runs.
 package struct ReadTxn: Sendable {
     private let view: KVView
     private let txn: Txn
+    /// The result of the comparisons of this transaction and of each nested one that runs, depth first.
     private let decisions: [Bool]
     /// The approximate number of records that the transaction will visit.
     package let visited: Int

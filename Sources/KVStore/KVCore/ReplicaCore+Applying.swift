@@ -9,7 +9,7 @@ package struct Execution: Sendable {
     let state: StateMachine
     let entry: ReadEntry
 
-    /// Takes long; may run on any thread. The replica must be given the result (`executed`).
+    /// Applies the command, which may take long, on any thread. Pass the result to `ReplicaCore.executed`.
     package func run() -> Executed {
         var state = state
         let applied = state.apply(entry)
@@ -28,7 +28,7 @@ package struct Executed: Sendable {
 /// has its own limit (`logBytesFullMax`).
 struct CommittedEntries: Sendable {
     var entries: [Entry] = []
-    /// The number of the first entry's execution, while that runs on another thread.
+    /// The number of the `Execution` that is applying the first entry on another thread; nil if there is none.
     var execution: UInt64?
     private var lastExecution: UInt64 = 0
 
@@ -46,8 +46,8 @@ struct CommittedEntries: Sendable {
 }
 
 extension ReplicaCore {
-    /// True when committed entries can be applied at once. The shell may serve others first: the next output applies
-    /// the rest.
+    /// Whether committed entries are waiting that can be applied now. The shell may do other work first; the next
+    /// `takeOutput` continues with them.
     package var hasMoreToApply: Bool { committed.execution == nil && !committed.entries.isEmpty }
 
     mutating func applyCommitted() {
@@ -67,14 +67,14 @@ extension ReplicaCore {
             note(applied, entry, isTick: read.isTick)
             appliedWork += 1 + keys + applied.events.count + output.notices.count - noticesBefore
             done += 1
-            // This replica's own report may complete the majority against its state.
+            // Applying the entry may have triggered a state comparison that quarantined this replica.
             if isQuarantined { break }
         }
         committed.entries.removeFirst(min(done, committed.entries.count))
         if done > 0 { endApplying(membersBefore) }
     }
 
-    /// The shell has finished an execution. An outdated one is dropped: the state was replaced meanwhile.
+    /// Takes the result of an `Execution`. The result is dropped if the state was replaced in the meantime.
     package mutating func executed(_ done: Executed) {
         guard done.number == committed.execution, let entry = committed.entries.first else { return }
         let membersBefore = state.members

@@ -4,7 +4,7 @@
 // memory.
 import Raft
 
-/// A follower that was sent a snapshot, or is being sent one, needs the log from there on.
+/// Keeps the log from being compacted beyond `index`, for a follower that is receiving or has received a snapshot.
 struct LogHold: Sendable {
     let peer: PeerID
     /// The index up to which the follower has the log, or will have it after the snapshot.
@@ -14,13 +14,13 @@ struct LogHold: Sendable {
 }
 
 extension ReplicaCore {
-    /// How long the log waits for a follower that acknowledges nothing new, because it is installing.
+    /// How long a hold lasts while the follower acknowledges nothing new, as it does while it installs the snapshot.
     static var holdMillisecondsMax: Int64 { 30_000 }
     /// The number of tail entries that are kept when the log is too large.
     private static var shortTailEntries: UInt64 { 64 }
 
-    /// The state database is synced up to this index. Earlier log entries can be deleted, except a tail for lagging
-    /// followers.
+    /// Reports that the state database is synced up to this index. The log is then compacted, except for a tail for
+    /// lagging followers.
     package mutating func stateDurable(at index: LogIndex) {
         raft.snapshotSaved(at: index)
         let isLarge = raft.logBytes > limits.logBytesMax
@@ -32,7 +32,7 @@ extension ReplicaCore {
         if after > before { output.compactLog = after }
     }
 
-    /// Lowers the compaction index to what followers need after their snapshots.
+    /// Returns `tail`, lowered to the oldest index that a hold protects. Also updates the holds and drops expired ones.
     private mutating func heldTail(_ tail: LogIndex) -> LogIndex {
         guard !holds.isEmpty else { return tail }
         guard raft.logBytes <= limits.logBytesHeldMax else {
@@ -65,7 +65,7 @@ extension ReplicaCore {
         holds.append(LogHold(peer: peer, index: index))
     }
 
-    /// The whole snapshot was sent: from now on the log waits only for a limited time.
+    /// Starts the hold's timeout, after the whole snapshot has been sent.
     mutating func limitHold(for peer: PeerID) {
         guard let i = holds.firstIndex(where: { $0.peer == peer }) else { return }
         holds[i].until = now + Self.holdMillisecondsMax

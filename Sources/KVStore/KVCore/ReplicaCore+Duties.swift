@@ -4,18 +4,23 @@
 import Raft
 
 struct LeaderDuties: Sendable {
+    /// The interval between two rounds of the tasks.
     static let periodMilliseconds: Int64 = 500
+    /// The interval at which log time is recorded while leases exist, and at which the witness gets the member
+    /// directory.
     static let timeMilliseconds: Int64 = 5000
     /// The term that this replica leads; nil while it does not.
     private var term: Term?
-    /// Log time when this leader began, and its own clock then.
+    /// The log time at the moment when this leader began.
     private var base: Int64 = 0
+    /// The leader's own clock at that moment.
     private var baseNow: Int64
     var nextRound: Int64
     var nextCompaction: Int64
     var nextTime: Int64
     var nextDirectory: Int64
     var revisions = RevisionSamples()
+    /// When watchers were last sent a progress notice.
     var toldProgress: Int64 = 0
     /// Whether some member's state has not been compared since it was read from disk.
     var isComparisonWanted = false
@@ -28,8 +33,8 @@ struct LeaderDuties: Sendable {
         nextDirectory = now
     }
 
-    /// Must run before a new leader timestamps an entry: its log time continues from the log's last value. The current
-    /// partial millisecond is not counted, or many short terms would add up and expire leases early.
+    /// Restarts log time from its last value when a term as leader begins. Call it before the leader timestamps an
+    /// entry. The current partial millisecond is not counted, or many short terms would add up and expire leases early.
     mutating func leadershipChanged(leading term: Term?, logTime: Int64, now: Int64) {
         if term != nil, term != self.term {
             base = logTime
@@ -90,8 +95,8 @@ extension ReplicaCore {
         }
     }
 
-    /// Proposes an entry after which all members report their states. It answers all requests for a comparison until
-    /// then.
+    /// Proposes an entry after which all members report their state hashes. One such entry serves all requests for a
+    /// comparison so far.
     private mutating func compareStates() {
         guard duties.isComparisonWanted, !isDutyPending({ if case .tick = $0 { true } else { false } }) else { return }
         duties.isComparisonWanted = false
@@ -121,6 +126,7 @@ extension ReplicaCore {
         }
     }
 
+    /// Whether the peer is known to have stored at least one entry.
     private func hasKept(_ peer: PeerID) -> Bool {
         peer == id || raft.followers.contains { $0.id == peer && $0.match > .zero }
     }

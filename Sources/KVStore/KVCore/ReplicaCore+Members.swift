@@ -5,7 +5,9 @@ import Raft
 
 /// The immediate answer to a requested change.
 package enum MemberChangeAnswer: Hashable, Sendable {
+    /// This replica leads and has started the change.
     case begun
+    /// The request was forwarded to the leader.
     case passedOn
     /// Ask again a little later.
     case busy
@@ -45,8 +47,8 @@ extension ReplicaCore {
         }
     }
 
-    /// Earlier IDs of the same member, found by its name and address: its machine lost its disk, and it was added
-    /// again.
+    /// Returns the earlier IDs of the same member, found by its name and address. They exist when a machine lost its
+    /// disk and was added again.
     package func replaced(by peer: PeerID) -> [PeerID] {
         let known = members
         guard let here = known.first(where: { $0.id == peer }) else { return [] }

@@ -53,6 +53,7 @@ extension ReplicaCore {
         shortage.forget(at: now)
         troubles.forget()
         redispatch()
+        // Until a peer reports a state hash, assume that it is still loading its state.
         raft.peersWithoutState = raft.isLeader ? Set(raft.configuration.peers) : []
         if !raft.isLeader { endSenders() }
     }
@@ -69,7 +70,7 @@ extension ReplicaCore {
         output.leadership = news
     }
 
-    /// A snapshot is durable: it becomes the state.
+    /// Switches to the received state, once its snapshot is durable.
     mutating func adoptInstalled() {
         installing = nil
         committed.drop()

@@ -8,34 +8,40 @@ import Raft
 enum ProposalPlace: Hashable, Sendable {
     case waiting
     case appended(Term)
-    /// Sent to the leader of this term; while the term lasts, no change of leaders can lose it.
+    /// Forwarded to the leader of this term, at this time.
     case forwarded(PeerID, in: Term, at: Int64)
 }
 
 struct PendingProposal: Sendable {
     var command: Command
     var fence: Term?
+    /// The callers that wait for the outcome. A batch of keep-alives has several.
     var waiters: [Ticket]
     /// A background task of the leader; it is abandoned when leadership changes.
     var isDuty = false
+    /// When the proposal was made.
     var since: Int64
     var place = ProposalPlace.waiting
+    /// Whether a copy was ever appended or forwarded. If so, a failure is reported as `.unknownOutcome`.
     var wasSent = false
-    /// After a refusal for lack of space: the earliest time to resend.
+    /// The earliest time to resend the proposal after the leader refused it.
     var notBefore: Int64 = 0
 }
 
 /// Pending proposals by serial.
 struct ProposalTable: Sendable {
     private(set) var client: ClientID
+    /// Whether this client's session has been opened.
     private(set) var isOpen = false
     private var nextSerial: UInt64 = 1
+    /// No proposal with a lower serial number is pending.
     private var lowest: UInt64 = 1
     var pending: [UInt64: PendingProposal] = [:]
     /// Serials in `.waiting`, in order.
     var queue: [UInt64] = []
+    /// The progress of the proposal that opens the session.
     var openSince: ProposalPlace = .waiting
-    /// The session table is full: no session is opened before this.
+    /// The earliest time to try again after opening the session was refused, because the session table was full.
     var openNotBefore: Int64 = 0
     var keepAlives: [(ticket: Ticket, lease: LeaseID)] = []
     /// A lower bound of the time at which the next proposal expires.
@@ -44,6 +50,7 @@ struct ProposalTable: Sendable {
     init(seed: UInt64) { client = ClientID(rawValue: mix64(seed)) }
 
     var count: Int { pending.count + keepAlives.count }
+    /// The serial number of the proposal that opens a session.
     static let openSerial: UInt64 = 0
 
     mutating func add(_ proposal: PendingProposal) {
@@ -59,8 +66,8 @@ struct ProposalTable: Sendable {
 
     mutating func opened() { isOpen = true }
 
-    /// Continues under a new client ID, because the session is gone. Executed proposals are settled already, so the
-    /// pending ones were not executed and never will be under the old ID.
+    /// Continues under a new client ID after the session has expired, and queues the pending proposals again. That is
+    /// safe: executed proposals are already settled, and the pending ones can no longer be executed under the old ID.
     mutating func renew() {
         client = ClientID(rawValue: mix64(client.rawValue))
         isOpen = false
@@ -76,7 +83,8 @@ struct ProposalTable: Sendable {
 }
 
 extension ReplicaCore {
-    /// Proposes a command; exactly one outcome comes for the ticket. A witness refuses, since it never learns outcomes.
+    /// Proposes a command. The ticket gets exactly one outcome. A witness refuses all proposals, because it never
+    /// learns outcomes.
     package mutating func propose(_ ticket: Ticket, _ command: Command, fence: Term? = nil) {
         guard !raft.settings.isWitness else { return fail(ticket, .noLeader) }
         guard proposals.count < limits.pendingMax else { return fail(ticket, .overloaded) }
@@ -84,7 +92,8 @@ extension ReplicaCore {
         proposals.add(PendingProposal(command: command, fence: fence, waiters: [ticket], since: now))
     }
 
-    /// Keep-alives that come together share one entry; the outcome is `.kept` with one number.
+    /// Renews a lease. Keep-alives that arrive together share one log entry. Each ticket gets the outcome `.kept` with
+    /// the lifetime of its own lease.
     package mutating func keepAlive(_ ticket: Ticket, _ lease: LeaseID) {
         guard !raft.settings.isWitness else { return fail(ticket, .noLeader) }
         guard proposals.count < limits.pendingMax else { return fail(ticket, .overloaded) }
@@ -176,10 +185,12 @@ extension ReplicaCore {
         }
     }
 
+    /// Timestamps an encoded proposal and appends it to the log. Returns nil on success. `raise` is the lowest format
+    /// version that the entry needs.
     private mutating func append(_ data: [UInt8], fence: Term?, raise: UInt8 = 0) -> ProposeRefusal? {
         // An entry needs log time and version from the state.
         guard !awaitsState else { return .transferring }
-        // The state database is far behind: the log cannot be shortened before it has caught up.
+        // The state database is far behind, and the log cannot be compacted until it has caught up.
         guard raft.logBytes <= limits.logBytesFullMax else { return .overloaded }
         duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         let entry = EntryFormat.entry(
@@ -209,7 +220,7 @@ extension ReplicaCore {
         proposals.queue += later
     }
 
-    /// This copy was not appended; an earlier one may have been.
+    /// Fails a proposal that could not be appended. If an earlier copy was sent, the outcome is unknown instead.
     private mutating func refuse(_ serial: UInt64, _ failure: ReplicaFailure) {
         finish(serial, .failure(proposals.pending[serial]?.wasSent == true ? .unknownOutcome : failure))
     }
@@ -251,7 +262,8 @@ extension ReplicaCore {
         for batch in batches { append(batch.list, from: batch.peer) }
     }
 
-    /// The proposing member has already refused proposals that make the state grow beyond its limit.
+    /// Appends a follower's proposals and tells it which were refused. The size of the state is not checked here,
+    /// because the follower has already done that.
     private mutating func append(_ list: [ForwardedProposal], from peer: PeerID) {
         var refused: [UInt64] = []
         for one in list {
@@ -261,7 +273,7 @@ extension ReplicaCore {
         if !refused.isEmpty { output.messages.append(Envelope(to: peer, .proposeRefused(refused))) }
     }
 
-    /// This copy was not appended; it is sent again a little later, or to the next leader.
+    /// Handles forwarded proposals that the leader refused. They are sent again a tick later, possibly to a new leader.
     mutating func forwardRefused(_ serials: [UInt64]) {
         for serial in serials {
             if serial == ProposalTable.openSerial { openLater(); continue }
@@ -271,7 +283,8 @@ extension ReplicaCore {
         }
     }
 
-    /// Backs off when the leader has no room for a session, so that the two members do not spin on retries.
+    /// Delays the next attempt to open the session by one tick after the leader refused it, so that the two members do
+    /// not retry in a tight loop.
     private mutating func openLater() {
         guard case .forwarded(let leader, let term, _) = proposals.openSince else { return }
         let asked = now - limits.resendMilliseconds / 4 + limits.tickMilliseconds
@@ -297,7 +310,7 @@ extension ReplicaCore {
 // MARK: Outcomes
 
 extension ReplicaCore {
-    /// A proposal was applied here.
+    /// Reports the outcome of an applied proposal to its callers, if this replica proposed it.
     mutating func settle(_ id: ProposalID, _ outcome: Outcome) {
         guard id.client == proposals.client else { return }
         if id.serial == ProposalTable.openSerial { return settleOpening(outcome) }
@@ -315,7 +328,8 @@ extension ReplicaCore {
         proposals.openNotBefore = now + limits.resendMilliseconds
     }
 
-    /// A snapshot skipped entries: the outcomes of this client's proposals are in its session.
+    /// Settles pending proposals after a snapshot replaced the state. Their entries were never applied here, but the
+    /// snapshot has their outcomes in this client's session.
     mutating func settleFromSession() {
         guard let session = state.sessions[proposals.client] else { return renewAfterSnapshot() }
         proposals.opened()
@@ -328,7 +342,8 @@ extension ReplicaCore {
         }
     }
 
-    /// The session ended among the skipped entries, and its outcomes with it.
+    /// Starts a new session if the snapshot does not have this client's. The outcomes were lost with the session, so
+    /// proposals that were already sent fail as unknown.
     private mutating func renewAfterSnapshot() {
         for serial in proposals.pending.keys.sorted() where proposals.pending[serial]?.wasSent == true {
             finish(serial, .failure(.unknownOutcome))
@@ -340,7 +355,7 @@ extension ReplicaCore {
     mutating func expireProposals() {
         guard !proposals.pending.isEmpty, now >= proposals.nextExpiry else { return }
         var late: [UInt64] = []
-        // Proposals that are added or sent from now on are not due earlier.
+        // A proposal that is added or sent from now on cannot be due before this time.
         var next = now + min(patience, limits.resendMilliseconds)
         for (serial, proposal) in proposals.pending {
             var due = proposal.since + patience
@@ -364,7 +379,7 @@ extension ReplicaCore {
         proposals.requeue(serial)
     }
 
-    /// Fails everything that waits, because the shell ends.
+    /// Fails all pending proposals and reads, because the replica is shutting down.
     package mutating func failAll() {
         gatherKeepAlives()
         for serial in proposals.pending.keys.sorted() {

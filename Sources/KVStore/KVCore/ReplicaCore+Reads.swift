@@ -9,6 +9,7 @@ struct ReadTable: Sendable {
     }
     /// Reads whose ReadIndex request has not been sent yet.
     var gathered: [Waiting] = []
+    /// The reads that wait for the response to their ReadIndex request.
     var asked: [ReadID: [Waiting]] = [:]
     /// The reads that were confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
@@ -24,7 +25,7 @@ struct ReadTable: Sendable {
         oldest = min(oldest, waiting.since)
     }
 
-    /// Removes the reads that have waited since `bound` or longer; searches only when there may be one.
+    /// Removes and returns the reads that began at or before `bound`.
     mutating func takeLate(_ bound: Int64) -> [Waiting] {
         guard count > 0, oldest <= bound else { return [] }
         var late: [Waiting] = []
@@ -39,7 +40,7 @@ struct ReadTable: Sendable {
         return late
     }
 
-    /// Returns the start of the oldest read that stays.
+    /// Moves the reads that began at or before `bound` to `late`. Returns the start time of the oldest remaining read.
     private static func sift(_ list: inout [Waiting], _ bound: Int64, _ late: inout [Waiting]) -> Int64 {
         late += list.filter { $0.since <= bound }
         list.removeAll { $0.since <= bound }
@@ -48,7 +49,7 @@ struct ReadTable: Sendable {
 }
 
 extension ReplicaCore {
-    /// Limit of all reads in flight.
+    /// The limit on pending reads.
     package static var readsMax: Int { 65_536 }
 
     /// Requests a notification when the local state is current enough for a linearizable read.
@@ -67,7 +68,7 @@ extension ReplicaCore {
             reads.asked[read] = reads.gathered
             reads.gathered = []
         } catch {
-            // They stay gathered: there is no leader now, or too many reads are in progress.
+            // The reads stay in `gathered` for a later attempt: there is no leader, or too many reads are in progress.
             return
         }
     }

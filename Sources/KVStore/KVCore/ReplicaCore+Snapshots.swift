@@ -23,7 +23,7 @@ struct SnapshotReceiver: Sendable {
 }
 
 extension StateMachine {
-    /// The state as a witness gets it: its place in the log and the members' addresses, without keys.
+    /// The state that is sent to a witness: the applied index and term and the member directory, but no keys.
     package var withoutKeys: StateMachine {
         var other = StateMachine()
         other.appliedIndex = appliedIndex
@@ -96,7 +96,7 @@ extension ReplicaCore {
         holds = []
     }
 
-    /// Ends snapshots to followers that have caught up meanwhile, for example by an earlier one.
+    /// Stops sending snapshots to followers that no longer need one, for example because an earlier snapshot arrived.
     private mutating func endNeedlessSenders() {
         guard senders.contains(where: { !$0.isRepair }) else { return }
         let waiting = raft.followers.filter { $0.state == .snapshot }.map(\.id)
@@ -120,7 +120,7 @@ extension ReplicaCore {
 
 extension ReplicaCore {
     mutating func receive(_ chunk: SnapshotChunk, from peer: PeerID) {
-        // While the own state is being read, its file is in use: the sender repeats the piece.
+        // Ignore the chunk while this replica's own state is being loaded or installed. The sender repeats it.
         guard installing == nil, staged == nil, !awaitsState else { return }
         guard raft.leader == nil || raft.leader == peer else { return decline(chunk, peer) }
         if chunk.sequence == 0, receiver?.transfer != chunk.transfer {
@@ -140,6 +140,7 @@ extension ReplicaCore {
         if let message = chunk.message { complete(current, message, isRepair: chunk.isRepair) }
     }
 
+    /// Requests the next chunk from the sender.
     private mutating func ask(_ receiver: SnapshotReceiver) {
         output.messages.append(
             Envelope(to: receiver.peer, .snapshotAnswer(transfer: receiver.transfer, next: receiver.next)))
@@ -150,12 +151,12 @@ extension ReplicaCore {
         decline(chunk, peer)
     }
 
-    /// Declines a snapshot. One that is being received from another sender continues.
+    /// Tells the sender to abort its transfer. A transfer from another sender is not affected.
     private mutating func decline(_ chunk: SnapshotChunk, _ peer: PeerID) {
         output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: chunk.transfer, next: nil)))
     }
 
-    /// All pieces are here. Raft may still find that it does not need them.
+    /// Passes a completely received snapshot to Raft, which may still find that it is not needed.
     private mutating func complete(_ receiver: SnapshotReceiver, _ message: Message, isRepair: Bool) {
         self.receiver = nil
         guard case .installSnapshot(let metadata) = message.body, message.from == receiver.peer,
@@ -171,6 +172,7 @@ extension ReplicaCore {
         let before = raft.commitIndex
         staged = state
         raft.step(message)
+        // Drop the received state if Raft did not start to install it.
         if before >= metadata.index || raft.compactIndex != metadata.index { staged = nil }
     }
 }

@@ -7,7 +7,7 @@ extension ReplicaCore {
     /// Whether this replica has no state that it could serve, send or build upon.
     var lacksState: Bool { awaitsState || isQuarantined }
 
-    /// The state was read from disk, as of its own applied index; `configuration`: the members at that index.
+    /// Reports that the state has been loaded from disk. `configuration` lists the members at its applied index.
     package mutating func stateRead(_ read: StateMachine, _ configuration: Configuration) {
         guard awaitsState else { return }
         awaitsState = false
@@ -19,7 +19,7 @@ extension ReplicaCore {
         agreement.isUnseen = state.appliedIndex > .zero
         raft.stateRead(
             SnapshotMetadata(index: state.appliedIndex, term: state.appliedTerm, configuration: configuration))
-        // Log time continues from that of the state.
+        // End and restart the leader's term in `duties`, so that log time continues from the loaded state.
         duties.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
         duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         output.notices += hub.reset()
@@ -29,7 +29,7 @@ extension ReplicaCore {
         grantReads()
     }
 
-    /// The state on disk is damaged: another one is fetched from the leader.
+    /// Reports that the state on disk is damaged. The replica then fetches a state from the leader.
     package mutating func stateUnreadable() {
         guard awaitsState else { return }
         awaitsState = false

@@ -4,9 +4,9 @@
 import Raft
 
 extension ReplicaCore {
-    /// A connection to a peer is open: messages reach it from now on.
+    /// Reports that a connection to a peer has been opened.
     package mutating func connected(to peer: PeerID) {
-        // It may be a new process that still reads its state; the peer reports when it has applied something.
+        // The peer may have restarted and still be loading its state. Its next state report shows that it is ready.
         if raft.isLeader { raft.peersWithoutState.insert(peer) }
         if peer == raft.configuration.witness { tellWitness() }
     }
@@ -18,8 +18,8 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: witness, .directory(state.appliedIndex, members)))
     }
 
-    /// The newest list counts. After a restart the age of the list from a snapshot is unknown, so any other one
-    /// replaces it.
+    /// On a witness: stores the members' addresses, unless it already has a list from a later log index. After a
+    /// restart any list is accepted, because the age of the list in the snapshot is unknown.
     mutating func receiveDirectory(_ members: [Member], as index: LogIndex) {
         guard raft.settings.isWitness, index >= toldMembers?.index ?? .zero,
             members.count <= StateMachine.membersMax, members != toldMembers?.members

@@ -13,7 +13,7 @@ package struct Ticket: RawRepresentable, Hashable, Comparable, Sendable {
 
 /// Why a proposal or a read has no outcome.
 package enum ReplicaFailure: Error, Hashable, Sendable {
-    /// Nothing was appended anywhere.
+    /// There was no leader in time. The proposal was not appended anywhere.
     case noLeader
     /// The proposal may have been appended.
     case unknownOutcome
@@ -23,12 +23,13 @@ package enum ReplicaFailure: Error, Hashable, Sendable {
     case stopped
 }
 
-/// Work for the shell, in any order, except that saves are done in the order of their ids, before `saved` is reported.
-/// Messages may be sent at once: those that must wait for a save were held back.
+/// Work for the shell. It may be done in any order, except that saves must finish in the order of their IDs. Messages
+/// may be sent at once, because the core holds back those that depend on a save.
 package struct ReplicaOutput: Sendable {
     package var messages: [Envelope] = []
     package var save: ReplicaSave?
     package var outcomes: [(ticket: Ticket, result: Result<Outcome, ReplicaFailure>)] = []
+    /// The finished reads. Without a failure, the read may now be served from the current state.
     package var reads: [(ticket: Ticket, failure: ReplicaFailure?)] = []
     package var notices: [WatchNotice] = []
     package var leadership: ActingRole?
@@ -36,11 +37,11 @@ package struct ReplicaOutput: Sendable {
     package var hasNewState = false
     package var hasNewMembers = false
     package var alarms: [StateAlarm] = []
-    /// The state is wrong: mark its database as invalid until a snapshot is installed.
+    /// Whether the state was found to be wrong. The shell marks its database as invalid until a snapshot is installed.
     package var condemnsState = false
     /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
-    /// The log up to here is no longer needed; removing it may wait.
+    /// The index up to which the log on disk is no longer needed. The shell may remove it later.
     package var compactLog: LogIndex?
 
     package var isEmpty: Bool {
@@ -50,7 +51,8 @@ package struct ReplicaOutput: Sendable {
     }
 }
 
-/// One durable step. With a state: it is installed and synced first, then the log is reset to `raft.snapshot`.
+/// Data that the shell must make durable. If there is a `state`, it is installed and synced first, and then the log is
+/// reset to `raft.snapshot`.
 package struct ReplicaSave: Sendable {
     package var raft: Save
     package var state: StateMachine?
@@ -63,7 +65,8 @@ package struct ReplicaSave: Sendable {
 
 /// Whether the controllers on this machine may act. They act only on the leader.
 package enum ActingRole: Hashable, Sendable {
-    /// This replica leads, and has applied all entries of its predecessors. Writes of the loops carry the fence.
+    /// This replica leads, and has applied all entries of earlier leaders. The controllers attach `fence` to their
+    /// writes.
     case leading(fence: Term)
     case following(leader: PeerID?)
 }
@@ -71,6 +74,7 @@ package enum ActingRole: Hashable, Sendable {
 /// Limits and timings, in milliseconds of the shell's monotonic clock.
 package struct ReplicaLimits: Hashable, Sendable {
     package var tickMilliseconds: Int64 = 10
+    /// The timeout of a request while there is no leader.
     package var holdMilliseconds: Int64 = 2000
     /// The timeout of a request while there is a leader.
     package var answerMilliseconds: Int64 = 10_000
@@ -87,7 +91,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     /// The idle time after which a session ends while the session table is full. Must exceed `answerMilliseconds`, or
     /// sessions with waiting proposals could end.
     package var crowdedIdleMilliseconds: Int64 = 60_000
-    /// Entries kept behind the durable state for followers that lag.
+    /// The number of log entries that are kept before the durable state's index, for followers that lag.
     package var logTailEntries: UInt64 = 4096
     /// A snapshot is sent in pieces of about this size, one at a time.
     package var snapshotPieceBytes = 256 << 10
@@ -102,14 +106,15 @@ package struct ReplicaLimits: Hashable, Sendable {
     /// The limit on the work of one output: applied entries, visited keys, changes and notices together. The next
     /// output continues with the rest.
     package var applyWorkMax = 10_000
-    /// Replicas compare their states after every so many entries; must be the same on all of them.
+    /// Replicas compare their states each time this many entries have been applied. It must be the same on all
+    /// replicas.
     package var hashEntries: UInt64 = 256
-    /// The version of entries up to which this member raises its cluster, once all members understand it.
+    /// The entry format version that this member asks the cluster to use, once all members support it.
     package var versionWanted = EntryFormat.oldest
     package init() {}
 
-    /// Limit of a received state: the limit of keys and values, and 1 GiB for history and for writes in flight when
-    /// that was reached.
+    /// The size limit of a received snapshot: `stateBytesMax`, plus 1 GiB for history and for the writes that were in
+    /// flight when that limit was reached.
     package var snapshotBytesMax: Int {
         let (sum, isTooMuch) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)
         return isTooMuch ? .max : sum
@@ -156,20 +161,23 @@ package struct ReplicaCore: Sendable {
     var receiver: SnapshotReceiver?
     /// A received state that was handed to Raft, until its save is done.
     var staged: StateMachine?
+    /// The ID of the save that installs `staged`.
     var installing: SaveID?
     var committed = CommittedEntries()
     /// The work done for the current output, counted as for `applyWorkMax`.
     var appliedWork = 0
+    /// The ID of the last snapshot transfer that this replica started.
     var lastTransfer: UInt64
     var agreement = StateAgreement()
-    /// How often another state replaced this replica's own.
+    /// The number of snapshots that have replaced this replica's state.
     package internal(set) var statesInstalled = 0
     /// The index up to which changes were handed to the state database.
     var toldState: LogIndex
+    /// The role that was last reported to the shell.
     var reported: ActingRole?
     /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
-    /// Members of the first configuration, until the directory has them.
+    /// The members of the first configuration. Their addresses are used until the member directory lists them.
     let initialMembers: [Member]
     var versions: VersionAgreement
     /// On a witness: the members' addresses as other members reported them, and the log index of that list.
@@ -177,12 +185,15 @@ package struct ReplicaCore: Sendable {
     var shortage = DiskShortage()
     var troubles = TroubleReports()
     package internal(set) var changes = ChangeCounts()
-    /// The state is still being read from disk (`stateRead`).
+    /// True while the state is still being loaded from disk, until `stateRead` is called.
     package internal(set) var awaitsState: Bool
 
-    /// `seed` must differ from boot to boot. `state` is the one on disk at `restored.snapshot`; if it is damaged,
-    /// nothing is served before another one has been fetched. With `awaitsState`, `state` has only the members, and
-    /// `stateRead` brings the rest. `understands` is the newest supported version of entries.
+    /// Creates a replica from the data on its disk.
+    /// - `seed` must differ from start to start.
+    /// - `state` is the state at `restored.snapshot`.
+    /// - With `isStateDamaged`, nothing is served until a state has been fetched from the leader.
+    /// - With `awaitsState`, `state` holds only the members, and `stateRead` supplies the rest later.
+    /// - `understands` is the newest supported entry format version.
     package init(
         id: PeerID, settings: RaftSettings, limits: ReplicaLimits, restored: Restored, state: StateMachine,
         initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, awaitsState: Bool = false,
@@ -231,7 +242,7 @@ package struct ReplicaCore: Sendable {
         for _ in 0...most where raft.leadership.role != .leader { raft.tick() }
     }
 
-    /// The numbers of `status`, taken in place.
+    /// The figures for a status report.
     package struct Numbers: Sendable {
         package var term: Term
         package var leader: PeerID?
@@ -264,7 +275,7 @@ package struct ReplicaCore: Sendable {
     package var lag: UInt64 { raft.commitIndex.distance(after: state.appliedIndex) }
     /// The number of notices to watchers in the next output.
     package var noticesGathered: Int { output.notices.count }
-    /// The members of the last applied configuration: no election can undo it.
+    /// The configuration at the applied index. Unlike the latest configuration, no election can undo it.
     package var committedConfiguration: Configuration {
         raft.configuration(at: state.appliedIndex) ?? raft.configuration
     }
@@ -276,7 +287,8 @@ package struct ReplicaCore: Sendable {
     package var snapshot: StoreSnapshot { state.snapshot }
     package var clientID: ClientID { proposals.client }
 
-    /// Current members with addresses: from the directory, or as configured until that has them.
+    /// The current members with their addresses. These come from the member directory, or from the initial
+    /// configuration for members that the directory does not list yet.
     package var members: [Member] {
         var known = state.members
         for member in toldMembers?.members ?? [] { known[member.id] = member }
@@ -292,9 +304,11 @@ package struct ReplicaCore: Sendable {
     /// jumped, so it could not serve clients.
     package static let silenceMillisecondsMax: Int64 = 1000
 
-    /// Whether a timeout now expires before the granted sleep ends. The shell must then call `rest` again.
+    /// Whether a timeout is now due before the end of the sleep that `rest` granted. The shell must then call `rest`
+    /// again.
     package var restsTooLong: Bool { calmTicks < ticksToRest }
 
+    /// The number of ticks for which the shell may sleep; 1 while any work is pending.
     private var calmTicks: Int {
         guard pendingCount == 0, senders.isEmpty, receiver == nil, !isQuarantined else { return 1 }
         // A long gap between clock reports counts only in part toward the expiry of a promise.
@@ -324,7 +338,7 @@ package struct ReplicaCore: Sendable {
 
     /// Advances the clock. Call it after the inputs and before `takeOutput`, because appended entries get this time.
     package mutating func advance(to time: Int64) {
-        // A lease that holds at this moment may serve the reads that came before it.
+        // Pass reads to Raft before the clock is reported, because a lease serves only reads from before the report.
         if raft.settings.leaseReads { dispatchReads() }
         tell(time)
         pass(to: time)
@@ -340,7 +354,8 @@ package struct ReplicaCore: Sendable {
         tellTroubles()
     }
 
-    /// Reports only the clock, before a message is received: a promise that the message asks for counts from now.
+    /// Reports only the clock. Call it before `receive`, so that a lease promise that the message asks for counts from
+    /// now.
     package mutating func tell(_ time: Int64) { raft.tell(clock: time) }
 
     private mutating func pass(to time: Int64) {
@@ -348,8 +363,9 @@ package struct ReplicaCore: Sendable {
         told = time
     }
 
-    /// Replays the ticks of a sleep and a few more. If more are missing, the process was frozen. It then replays only
-    /// those few, so that it hears from the other members before it campaigns.
+    /// Delivers the ticks that are due to Raft, up to `most`, and returns their number. If far more are due than the
+    /// granted sleep explains, the process was frozen. Then only `lateTicksMax` are delivered, so that this member
+    /// hears from the others before it campaigns.
     @discardableResult
     private mutating func tick(atMost most: Int) -> Int {
         lateness.note(planned: lastTick + Int64(ticksToRest) * limits.tickMilliseconds, now: now)
@@ -367,7 +383,7 @@ package struct ReplicaCore: Sendable {
         return count
     }
 
-    /// A message from another peer, which the transport has identified.
+    /// Handles a message from another member. `peer` is the sender as the transport identified it.
     package mutating func receive(_ message: PeerMessage, from peer: PeerID) {
         guard isHeard(message, from: peer) else { return }
         switch message {
@@ -391,27 +407,29 @@ package struct ReplicaCore: Sendable {
         }
     }
 
-    /// A leader knows all members, even those that others do not know yet: it ignores requests from non-members.
+    /// Whether to handle a message. A leader knows all current and former members, so it ignores requests from any
+    /// other peer. Raft checks its own messages.
     private func isHeard(_ message: PeerMessage, from peer: PeerID) -> Bool {
         if case .raft = message { return true }
         return !raft.isLeader || !raft.isStranger(peer) || raft.configuration.former.contains(peer)
     }
 
-    /// The save with this id, and all before it, are durable.
+    /// Reports that the save with this ID, and all earlier saves, are durable.
     package mutating func saved(_ id: SaveID) {
         raft.saved(id)
         if let installing, installing <= id { adoptInstalled() }
     }
 
-    /// A connection was reset and a new one refused: the process at the other end is gone.
+    /// Reports that a connection was reset and a new one refused, which means that the peer's process is gone.
     package mutating func connectionLost(to peer: PeerID) { raft.connectionLost(to: peer) }
 
-    /// The transport dropped messages to this peer.
+    /// Reports that the transport dropped messages to this peer.
     package mutating func unreachable(_ peer: PeerID) { raft.peerUnreachable(peer) }
 
     package var hasUnsavedState: Bool { state.appliedIndex > toldState }
 
-    /// The changes that the state database lacks, with the members at that index.
+    /// Returns the changes that the state database lacks, with the configuration at the applied index. Nil if they
+    /// cannot be written now.
     package mutating func takeStateChanges() -> StateChanges? {
         guard installing == nil, committed.execution == nil, !lacksState,
             let configuration = raft.configuration(at: state.appliedIndex)

@@ -1,7 +1,7 @@
 // Maps wall-clock time to revisions, so that a snapshot can be restored to a point in time. Each member uses its own
 // clock; the replicated state never depends on it.
 
-/// The first revision that this member applied in a second of its own wall clock.
+/// The first revision that this member applied within one second of its wall clock, and the time of that.
 package struct RevisionTime: Hashable, Sendable {
     package var revision: Revision
     package var unixMilliseconds: Int64
@@ -12,19 +12,20 @@ package struct RevisionTime: Hashable, Sendable {
     }
 }
 
-/// Records one mark for each second with a change. The revision at the end of a second is the one before the next mark.
+/// Records one `RevisionTime` (a "mark") for each second with a change. The last revision of a second is the one before
+/// the next mark.
 package struct RevisionTimes: Sendable {
-    /// Limit of the marks in memory, whether or not they are on disk.
+    /// The limit on the marks that are kept in memory, whether or not they were written to disk.
     package static let keptMax = 64
     package private(set) var kept: [RevisionTime] = []
     private var last: Revision
     private var lastSecond: Int64?
     private var taken = Revision.zero
 
-    /// `revision` is the one that the state already has.
+    /// `revision` is the state's current revision.
     package init(after revision: Revision) { last = revision }
 
-    /// The state has reached a revision. `clock`: the wall clock, in milliseconds since 1970.
+    /// Records that the state has reached a revision. `clock` is the wall clock in milliseconds since 1970.
     package mutating func note(_ revision: Revision, at clock: @autoclosure () -> Int64) {
         guard revision > last else { return }
         let now = clock()
@@ -36,7 +37,7 @@ package struct RevisionTimes: Sendable {
         kept.append(RevisionTime(revision: last.next, unixMilliseconds: now))
     }
 
-    /// The marks since the last call.
+    /// Returns the marks that were recorded since the last call.
     package mutating func take() -> [RevisionTime] {
         let marks = kept.filter { $0.revision > taken }
         taken = marks.last?.revision ?? taken

@@ -26,10 +26,13 @@ package enum Outcome: Hashable, Sendable {
     case txn(TxnResult)
     /// The transaction was executed, but its large results are no longer kept.
     case txnSettled(succeeded: Bool, revision: Revision)
+    /// A lease was granted.
     case lease(LeaseID, ttlMilliseconds: Int64)
     /// The remaining lifetimes of the leases, in the order of the request; 0 for an unknown lease.
     case kept([Int64])
+    /// The command succeeded and has no result other than the store's revision.
     case done(Revision)
+    /// The command had no effect, because the leader's term had changed since it was proposed.
     case fenced
     case refused(Refusal)
 }
@@ -51,10 +54,11 @@ package enum Refusal: Error, Hashable, Sendable {
     case sessionExpired
     case tooManySessions
     case tooManyMembers
+    /// The session no longer records whether the proposal with this serial number was executed.
     case serialTooOld
 }
 
-/// The executed serials of one client.
+/// The session of one client: the outcomes of its executed proposals, by serial number.
 package struct Session: Hashable, Sendable {
     /// The maximum number of outcomes that are kept for a client that never settles them.
     package static let outcomesMax = 8192
@@ -64,7 +68,7 @@ package struct Session: Hashable, Sendable {
     /// The serial below which all proposals are settled and forgotten.
     package var floor: UInt64
     package private(set) var outcomes: [UInt64: Outcome]
-    /// The sum of the hashes of all outcomes: kept as they change.
+    /// The sum of the hashes of all outcomes, updated incrementally.
     private var outcomesHash: UInt64 = 0
 
     package init(client: ClientID, lastUsed: Int64, floor: UInt64 = 0, outcomes: [UInt64: Outcome] = [:]) {
@@ -94,6 +98,7 @@ package struct Session: Hashable, Sendable {
         settle(below: oldest &+ 1)
     }
 
+    /// Forgets the outcomes below `serial`, which the client no longer waits for.
     mutating func settle(below serial: UInt64) {
         guard serial > floor else { return }
         if serial - floor <= UInt64(outcomes.count) {
@@ -127,7 +132,8 @@ extension Outcome {
         return hash.value
     }
 
-    /// The form that the session keeps: without records.
+    /// The form in which a session stores this outcome. A transaction result with records, or with more than 16
+    /// operations, is reduced to `txnSettled`.
     var kept: Outcome {
         guard case .txn(let result) = self else { return self }
         let isSmall = result.results.allSatisfy { one in
@@ -146,8 +152,9 @@ extension Outcome {
 package struct SessionTable: Sendable {
     package static let sessionsMax = 1024
     package private(set) var sessions: [ClientID: Session] = [:]
-    /// The sum of the hashes of all sessions: kept as they change.
+    /// The sum of the hashes of all sessions, updated incrementally.
     private(set) var hash: UInt64 = 0
+    /// The sessions that changed since the last write to disk.
     var dirty: Set<ClientID> = []
 
     package init() {}
@@ -156,7 +163,8 @@ package struct SessionTable: Sendable {
     package var sorted: [Session] { sessions.values.sorted { $0.client < $1.client } }
     package var isFull: Bool { sessions.count >= Self.sessionsMax }
 
-    /// The outcome of a proposal that must not be executed, because it is a duplicate or its session has expired.
+    /// Returns an outcome if the proposal must not be executed, because it is a duplicate or its session has expired.
+    /// Nil for a new proposal.
     func known(_ id: ProposalID) -> Outcome? {
         guard let session = sessions[id.client] else { return .refused(.sessionExpired) }
         return session.outcomes[id.serial] ?? (id.serial < session.floor ? .refused(.serialTooOld) : nil)

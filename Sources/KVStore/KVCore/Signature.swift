@@ -26,8 +26,9 @@ package struct Signature: Hashable, Sendable {
 }
 
 extension KVView {
-    /// Visits, in key order, the records whose signature may contain `wanted`; the body answers false to stop. `sign`
-    /// gets records as they are stored. Its results are kept: all callers in a process must pass the same function.
+    /// Visits, in key order, the records whose signature may contain `wanted`, until `body` returns false. `sign`
+    /// computes the signature of a stored, possibly encrypted record. Its results are cached in the tree, so all
+    /// callers in a process must pass the same function.
     package func forEach(
         _ range: KeyRange, containing wanted: Signature, sign: (KeyValue) -> Signature, _ body: (KeyValue) -> Bool
     ) {
@@ -46,7 +47,8 @@ extension KVView {
 }
 
 extension OrderedTree {
-    /// Visits the leaves of a range with the places of its records in them, until the body answers false.
+    /// Calls `body` with each leaf of a range and the positions of the range's records in it, until `body` returns
+    /// false.
     fileprivate func forEachLeaf(_ range: KeyRange, _ body: (TreeNode, Range<Int>) -> Bool) {
         _ = Self.visitLeaves(root, from: range.lower, upTo: range.upper, body)
     }

@@ -3,10 +3,11 @@
 // chunk.
 import Raft
 
-/// Makes the pieces.
+/// Produces the chunks ("pieces") of a snapshot. Each item in a chunk begins with a tag byte; see `SnapshotSink.add`.
 package struct SnapshotSource: Sendable {
     private let state: StateMachine
     private let pieceBytes: Int
+    /// The key of the next record to send; nil when all records are sent.
     private var cursor: Key?
     private var leases: ArraySlice<Lease>
     private var sessions: ArraySlice<Session>
@@ -65,7 +66,7 @@ package struct SnapshotSource: Sendable {
     }
 }
 
-/// Takes the pieces.
+/// Rebuilds a state from the chunks of a snapshot.
 package struct SnapshotSink: Sendable {
     private let bytesMax: Int
     private var bytes = 0
@@ -109,7 +110,7 @@ package struct SnapshotSink: Sendable {
 }
 
 extension ByteWriter {
-    /// All but the cluster's version.
+    /// Encodes all counters except `clusterVersion`.
     package mutating func put(_ counters: StateCounters) {
         put(counters.applied)
         put(counters.revision.rawValue)

@@ -7,26 +7,26 @@
 // finds one.
 import Raft
 
-/// Something is wrong with a state; to be logged and shown.
+/// A problem with the replicated state, which the shell logs and reports.
 package enum StateAlarm: Hashable, Sendable {
-    /// This replica's state differs from the majority's: it is being replaced.
+    /// This replica's state is damaged or differs from the majority's, and is being replaced.
     case diverged(LogIndex)
-    /// No majority agrees. The hashes by peer, in order.
+    /// No hash has a majority. The array has each voter's hash in the order of their IDs, or 0 if it reported none.
     case noMajority(LogIndex, [UInt64])
 }
 
 /// The hashes after the last few compared entries.
 struct StateAgreement: Sendable {
     static let checkpointsMax = 16
-    /// This replica's own.
+    /// This replica's own hashes.
     private var own: [(index: LogIndex, hash: UInt64)] = []
     /// On the leader: the state hashes that the members reported, by entry, oldest first.
     private var reports: [(index: LogIndex, hashes: [PeerID: UInt64], isAlarmed: Bool)] = []
     /// On the leader: the entry at which no majority agreed on a hash, if none has agreed since.
     private(set) var undecidedAt: LogIndex?
-    /// Since when this replica's state is quarantined, and when it last asked for another one; nil while its own is
-    /// good.
+    /// The time since which this replica's state is quarantined; nil while the state is good.
     var quarantinedAt: Int64?
+    /// When this replica last asked the leader for its state.
     var askedAt: Int64 = .min
     /// The state was loaded from disk and has not been compared since.
     var isUnseen = false
@@ -39,7 +39,7 @@ struct StateAgreement: Sendable {
 
     func hash(at index: LogIndex) -> UInt64? { own.last { $0.index == index }?.hash }
 
-    /// The state was replaced.
+    /// Forgets everything, after the state was replaced.
     mutating func begin() { self = StateAgreement() }
 
     mutating func forgetReports() {
@@ -47,7 +47,7 @@ struct StateAgreement: Sendable {
         undecidedAt = nil
     }
 
-    /// Records a report; returns the judgement and the members that it concerns.
+    /// Records a member's hash at an index, and returns the judgement on all hashes that are known for that index.
     mutating func add(
         _ index: LogIndex, _ hash: UInt64, from peer: PeerID, _ members: Configuration
     ) -> Judgement {
@@ -81,7 +81,9 @@ struct StateAgreement: Sendable {
     }
 
     enum Judgement {
+        /// Nothing new is decided.
         case none
+        /// A majority has this hash. The listed members reported another one.
         case majority(UInt64, against: [PeerID])
         case noMajority([UInt64])
     }
@@ -93,12 +95,12 @@ extension ReplicaCore {
     /// The maximum size of an entry that only records log time.
     private static var tickBytesMax: Int { 128 }
 
-    /// The state is quarantined: this replica does not apply entries, serve or ask for leadership until it has another
-    /// one.
+    /// Whether the state is quarantined. The replica then does not apply entries or serve requests, and avoids leading,
+    /// until it has received a new state.
     package var isQuarantined: Bool { agreement.quarantinedAt != nil }
 
-    /// Reports the hash after an entry was applied. All replicas do so after the same entries. A leader's first entry
-    /// is one of them, so it learns at once which states differ.
+    /// Reports the state's hash to the leader if `entry` is one after which all replicas do so. A leader's first entry
+    /// is such an entry, so a new leader learns at once which states differ.
     mutating func reportState(after entry: Entry, isTick: Bool) {
         guard isCompared(entry, isTick: isTick), !raft.settings.isWitness else { return }
         let index = state.appliedIndex, hash = state.stateHash
@@ -119,8 +121,9 @@ extension ReplicaCore {
         return isCompared(entry, isTick: ReadEntry(entry).isTick)
     }
 
-    /// Asks the leader for a state comparison on all members, by a report for an entry after which the others do not
-    /// report.
+    /// Asks the leader to compare all members' states, if this state has not been compared since it was loaded. The
+    /// request is an ordinary report at the applied index; the leader starts a comparison if it has no hash for that
+    /// index.
     mutating func askForComparison() {
         guard agreement.isUnseen, !isQuarantined, !raft.settings.isWitness, let leader = raft.leader, leader != id,
             agreement.comparisonAskedAt == .min || now - agreement.comparisonAskedAt >= Self.comparisonAskMilliseconds
@@ -131,6 +134,7 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: leader, .stateReport(state.appliedIndex, hash: state.stateHash)))
     }
 
+    /// On the leader: records a member's hash, and sends the majority's hash to every member that differs from it.
     mutating func judge(_ index: LogIndex, _ hash: UInt64, from peer: PeerID) {
         let members = raft.configuration.withData
         guard raft.isLeader, members.contains(peer) else { return }
@@ -153,7 +157,7 @@ extension ReplicaCore {
         }
     }
 
-    /// Receives a majority's hash, from the leader or from this replica as the leader.
+    /// Compares the majority's hash at an index with this replica's own, and quarantines the state if they differ.
     mutating func receiveVerdict(_ index: LogIndex, _ hash: UInt64) {
         // While another state is being installed, a mismatch of the old one does not count.
         guard !isQuarantined, installing == nil, staged == nil, let own = agreement.hash(at: index), own != hash else {
@@ -162,8 +166,8 @@ extension ReplicaCore {
         distrustState(at: index)
     }
 
-    /// Marks the database as invalid. It holds the same wrong state with valid checksums, so the next start could not
-    /// detect the problem otherwise.
+    /// Quarantines the state, and has the shell mark the database as invalid. The database holds the same wrong state
+    /// with valid checksums, so the next start could not detect the problem otherwise.
     package mutating func distrustState(at index: LogIndex) {
         guard !isQuarantined else { return }
         agreement.quarantinedAt = now
@@ -174,7 +178,7 @@ extension ReplicaCore {
         raft.suspendApplying()
     }
 
-    /// The state on disk was damaged.
+    /// Quarantines a state that was found damaged on disk.
     mutating func quarantineAtStart() {
         agreement.quarantinedAt = now
         output.alarms.append(.diverged(state.appliedIndex))

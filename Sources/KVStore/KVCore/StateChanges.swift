@@ -4,14 +4,14 @@ import Raft
 
 /// One write of the state database.
 package struct StateChanges: Sendable {
-    /// The index that these changes follow on: a database that lacks entries up to it would have a gap.
+    /// The applied index before these changes. A database that has not reached it must refuse them.
     package var after = LogIndex.zero
     package var events: [RevisionEvents] = []
     /// The changed leases; `lease` is nil for one that ended.
     package var leases: [(id: LeaseID, lease: Lease?)] = []
     package var sessions: [(client: ClientID, session: Session?)] = []
     package var members: [Member] = []
-    /// The times of its revisions, by the shell's clock.
+    /// The wall-clock times of the revisions in `events`.
     package var times: [RevisionTime] = []
     package var counters = StateCounters()
     /// The hash of the state with these changes; a state that is read back must match it.
@@ -79,7 +79,7 @@ extension StateMachine {
         sessions.dirty = []
     }
 
-    /// The state as found on disk or in a snapshot. Events come in revision order.
+    /// Creates the state from the contents of a database or a snapshot. `history` must be in revision order.
     package init(
         counters: StateCounters, records: OrderedTree, leases: [Lease], sessions: [Session], members: [Member],
         history: [RevisionEvents]

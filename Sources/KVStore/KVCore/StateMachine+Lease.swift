@@ -4,6 +4,7 @@
 extension StateMachine {
     package static let ttlMillisecondsMax: Int64 = 9_000_000_000 * 1000
 
+    /// Grants a lease. If `wanted` is `.none`, an unused ID is derived from `seed`, so that all members pick the same.
     mutating func grant(_ wanted: LeaseID, _ ttl: Int64, seed: UInt64) -> Outcome {
         guard leases.leases.count < LeaseTable.leasesMax else { return .refused(.tooManyLeases) }
         var id = wanted

@@ -20,10 +20,11 @@ extension StateMachine {
         return .txn(result)
     }
 
-    /// Decides the comparisons (depth first, in order) and checks the operations that will run.
+    /// Evaluates the comparisons, depth first, and validates the operations that will run. Each transaction appends the
+    /// result of its comparisons to `decisions`.
     private func decide(_ txn: Txn, _ decisions: inout [Bool], _ visited: inout Int) -> Refusal? {
         for compare in txn.compares { visited += tree.visits(compare) }
-        // Every replica does this work while it applies, and does nothing else meanwhile.
+        // The work is limited because every replica must do it while applying, and can apply nothing else meanwhile.
         guard visited <= Self.visitedMax else { return .tooManyOperations }
         let succeeded = txn.compares.allSatisfy { tree.satisfies($0) }
         decisions.append(succeeded)

@@ -6,10 +6,10 @@ import Raft
 /// The result of applying one entry.
 package struct Applied: Hashable, Sendable {
     package var index: LogIndex
-    /// The proposal that it executed; nil for entries without one.
+    /// The ID of the entry's proposal; nil for an entry without one.
     package var id: ProposalID?
     package var outcome: Outcome
-    /// The changes of its revision; empty when it changed nothing.
+    /// The changes that the entry made; empty if it changed no key.
     package var events: [KVEvent]
 }
 
@@ -20,7 +20,7 @@ package struct StateMachine: Sendable {
     package internal(set) var tree = OrderedTree()
     package internal(set) var revision = Revision(1)
     package internal(set) var compactRevision = Revision.zero
-    /// The version of entries; every member has reported that it understands it.
+    /// The entry format version that the cluster uses. Every member has reported that it supports this version.
     package internal(set) var clusterVersion = EntryFormat.oldest
     /// The replicated clock, in milliseconds.
     package internal(set) var logTime: Int64 = 0
@@ -49,7 +49,7 @@ package struct StateMachine: Sendable {
         return view
     }
 
-    /// Applies the next entry of the log; indexes must follow each other.
+    /// Applies the next entry of the log. Its index must follow the applied index.
     package mutating func apply(_ entry: Entry) -> Applied {
         apply(ReadEntry(entry))
     }
@@ -113,7 +113,7 @@ package struct StateMachine: Sendable {
         }
     }
 
-    /// A change with events becomes the next revision.
+    /// Makes the change the next revision, unless it has no events.
     private mutating func publish(_ change: Change) {
         guard !change.events.isEmpty else { return }
         revision = change.revision
@@ -193,6 +193,7 @@ extension StateMachine {
         return previous
     }
 
+    /// Updates `stateBytes` and `recordsHash` for an added and a removed record.
     mutating func account(added: KeyValue?, removed: KeyValue?) {
         if let added {
             stateBytes += added.bytes

@@ -3,11 +3,11 @@
 // three seconds.
 import Raft
 
-/// The known wrong states.
+/// The members that are known to have a wrong state.
 package struct StateTroubles: Hashable, Sendable {
     /// The members whose state is wrong, in ascending order.
     package var wrong: [PeerID]
-    /// No majority agrees on a state: some are wrong, and it is unknown which.
+    /// Whether no majority agrees on a state. Some states are wrong then, but it is not known which.
     package var isUndecided: Bool
 
     package init(wrong: [PeerID] = [], isUndecided: Bool = false) {
@@ -17,7 +17,7 @@ package struct StateTroubles: Hashable, Sendable {
 
     package var isEmpty: Bool { wrong.isEmpty && !isUndecided }
 
-    /// A member's own knowledge overrides reports about it.
+    /// Adds a member to `wrong` or removes it. A member uses this to override what others reported about it.
     fileprivate mutating func set(_ peer: PeerID, isWrong: Bool) {
         guard wrong.contains(peer) != isWrong else { return }
         wrong.removeAll { $0 == peer }
@@ -71,8 +71,8 @@ extension ReplicaCore {
         return known
     }
 
-    /// On each tick a follower reports to the leader while its state is wrong, and once more when it is not any longer.
-    /// A leader reports to all members in the same way.
+    /// Sends the reports on wrong states; called on each tick. A follower reports to the leader every second while its
+    /// state is wrong, and once more when it is repaired. The leader reports to all members in the same way.
     mutating func tellTroubles() {
         guard let leader = raft.leader else { return }
         let isLeading = leader == id
@@ -85,7 +85,8 @@ extension ReplicaCore {
         }
     }
 
-    /// A report of a member on itself, or of the leader on all members.
+    /// Handles a report: on the leader, a member's report about itself; on a follower, the leader's report about all
+    /// members.
     mutating func hear(_ news: StateTroubles, from peer: PeerID) {
         if raft.isLeader {
             guard raft.configuration.withData.contains(peer) else { return }

@@ -3,7 +3,7 @@
 
 import Glibc
 
-/// Counts transactions that changed something, as in etcd; the first revision of an empty store is 1.
+/// A version of the whole store, as in etcd. Each command that changes keys adds 1. An empty store is at revision 1.
 package struct Revision: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package var rawValue: Int64
     package init(rawValue: Int64) { self.rawValue = rawValue }
@@ -70,7 +70,7 @@ package struct KVEvent: Hashable, Sendable {
     package enum Kind: UInt8, Sendable { case put, delete }
     package var kind: Kind
     package var current: KeyValue
-    /// The key's record before; nil when it did not exist.
+    /// The key's record before the change; nil if the key did not exist.
     package var previous: KeyValue?
 
     package init(kind: Kind, current: KeyValue, previous: KeyValue?) {
@@ -101,7 +101,8 @@ package struct Compare: Hashable, Sendable {
         self.target = target
     }
 
-    /// The key was last written at exactly this revision (`.zero`: it is absent).
+    /// A comparison that holds if the key was last written at exactly this revision. With `.zero` it holds if the key
+    /// is absent.
     package static func modRevision(of key: Key, is revision: Revision) -> Compare {
         Compare(range: KeyRange(key), .equal, .modRevision(revision))
     }
@@ -197,7 +198,8 @@ package indirect enum OpResult: Hashable, Sendable {
     case txn(TxnResult)
 }
 
-/// The result of a range read; `count` is the number in the range before `limit`.
+/// The result of a range read. `count` is the number of keys in the range regardless of the limit, and `more` tells
+/// whether the limit left records out.
 package struct RangeResult: Hashable, Sendable {
     package var items: [KeyValue]
     package var more: Bool
@@ -255,6 +257,6 @@ extension KeyRange {
     package static func prefix(_ prefix: Key) -> KeyRange { KeyRange(lower: prefix, upper: prefix.prefixEnd) }
     package static let all = KeyRange(lower: Key([]), upper: nil)
     package func contains(_ key: Key) -> Bool { !(key < lower) && (upper.map { key < $0 } ?? true) }
-    /// The one key, when this range can hold only one.
+    /// The key of a range that can hold only one key; nil for any other range.
     package var single: Key? { upper == Key(lower.bytes + [0]) ? lower : nil }
 }

@@ -1,5 +1,6 @@
-// Checks of a transaction that need no state: too many operations, empty keys, a key written twice. The rule for
-// duplicates is etcd's: puts may repeat only across the two branches of one nested transaction.
+// The checks of a transaction that need no state: too many operations, empty keys, and a key that is written twice. The
+// rule for duplicates is etcd's: two puts of the same key are allowed only in the `success` and `failure` branches of
+// the same transaction.
 
 enum TxnShape {
     static let depthMax = 8

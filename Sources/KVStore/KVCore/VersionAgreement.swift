@@ -1,9 +1,9 @@
-// Negotiates the format version of log entries. Each member tells the leader the newest version that it supports. When
-// all members support and need a newer one, the leader proposes to raise the cluster's version. So no member receives a
-// command that it would misread. A member that joins with an older binary stops and logs why.
+// Negotiates the format version of log entries. Each member tells the leader the newest version that it supports and
+// needs. When all members report a newer one, the leader proposes to raise the cluster's version. So no member receives
+// a command that it would misread. A member that joins with an older binary stops and logs why.
 import Raft
 
-/// The versions that members understand, and whether this one met a newer one.
+/// The versions that the members have reported, and whether this member has seen a version that it does not support.
 struct VersionAgreement: Sendable {
     /// The newest version that this binary supports.
     let understands: UInt8
@@ -27,8 +27,8 @@ struct VersionAgreement: Sendable {
         toldAt = .min
     }
 
-    /// The newest version that all of these members support. nil if one has not reported since `bound`, because its
-    /// binary may have been replaced.
+    /// The newest version that all of these members support. Nil if a member has not reported since `bound`, because
+    /// its binary may have been replaced.
     func common(_ peers: [PeerID], except own: PeerID, since bound: Int64) -> UInt8? {
         var version = wanted
         for peer in peers where peer != own {
@@ -38,6 +38,7 @@ struct VersionAgreement: Sendable {
         return version
     }
 
+    /// Sets `fault` if `version` is too new for this binary. `place` names where the version was found.
     mutating func meet(_ version: UInt8, _ place: String) {
         guard version > understands, fault == nil else { return }
         fault = "\(place) has version \(version), this program understands \(understands): a newer one is needed"

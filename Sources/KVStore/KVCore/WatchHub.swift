@@ -2,7 +2,7 @@
 // returns deliveries as values, and the event loop calls the watchers. Single-key watches are looked up by key; range
 // watches are checked one by one, in order of ID.
 
-/// Names a watch; unique within one boot.
+/// Identifies a watch. It is unique while the process runs.
 package struct WatchID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -13,13 +13,13 @@ package struct WatchID: RawRepresentable, Hashable, Comparable, Sendable {
 package enum WatchDelivery: Hashable, Sendable {
     /// Every change of this revision that is in the watched range.
     case events(revision: Revision, [KVEvent])
-    /// Nothing at or below this revision will come any more.
+    /// All events up to this revision have been delivered.
     case progress(Revision)
-    /// The watch ended: history below this revision is gone. Read again.
+    /// The watch ended, because history below this revision is gone. The watcher must list again.
     case compacted(Revision)
-    /// The watch ended before it began: there are too many.
+    /// The watch was refused, because there are already `watchesMax` watches.
     case tooMany
-    /// The watch ended: the state was replaced by a snapshot. Read again.
+    /// The watch ended, because a snapshot replaced the state. The watcher must list again.
     case reset
     /// The watch ended, or never began, for a reason outside the stored data.
     case ended(WatchEnd)
@@ -121,7 +121,7 @@ package struct WatchHub: Sendable {
         guard let key = watch.range.single else {
             ranges[place(of: id)].isCancelled = true
             cancelledRanges += 1
-            // Cancelled watches are removed together, once they are more than half: so each costs little.
+            // Cancelled watches are removed together once they are more than half, which keeps each cancellation cheap.
             guard cancelledRanges > ranges.count / 2 else { return }
             ranges.removeAll(where: \.isCancelled)
             cancelledRanges = 0
@@ -180,7 +180,7 @@ package struct WatchHub: Sendable {
         return notices
     }
 
-    /// Tells all watchers how far the store is, if that is new.
+    /// Returns a progress notice for each watcher, if the store has advanced since the last call.
     package mutating func progress(_ revision: Revision) -> [WatchNotice] {
         guard revision > told, !watches.isEmpty else { return [] }
         told = revision
@@ -188,7 +188,7 @@ package struct WatchHub: Sendable {
         return current.map { WatchNotice(watch: $0, delivery: .progress(revision)) }
     }
 
-    /// Ends every watch: the state was replaced.
+    /// Ends every watch, after the state was replaced.
     package mutating func reset() -> [WatchNotice] {
         let ids = watches.keys.sorted()
         self = WatchHub()
