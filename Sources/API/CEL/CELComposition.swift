@@ -1,5 +1,5 @@
-// The `variables` of an admission policy: named expressions that later ones read as `variables.name`. Each is evaluated
-// when it is first read, once for all expressions of a request.
+// The `variables` of an admission policy: named expressions that later expressions read as `variables.name`. Each is
+// evaluated when it is first read, and only once per request.
 import API
 import Synchronization
 
@@ -18,7 +18,7 @@ package struct CELComposition: Sendable {
         environment = environment.declaring("variables", .object("kubernetes.variables", properties))
     }
 
-    /// `text` may read the variables that are already defined.
+    /// Compiles and adds a variable. Its expression `text` may read the variables that are already defined.
     package mutating func define(_ name: String, _ text: String) throws(CELCompileError) {
         let program = try environment.compile(text)
         programs[name] = program
@@ -37,8 +37,8 @@ package struct CELComposition: Sendable {
         other.declaring("variables", .object("kubernetes.variables", properties))
     }
 
-    /// The bindings of one request, with `variables` among them. Make them once and use them for all expressions of the
-    /// request.
+    /// Returns the bindings of one request with `variables` added. Call it once per request and use the result for all
+    /// expressions, because it caches the variables' values.
     package func bindings(_ bindings: [String: CELBinding]) -> [String: CELBinding] {
         var all = bindings
         all["variables"] = .value(.variables(CELVariables(programs, bindings)))
@@ -48,7 +48,7 @@ package struct CELComposition: Sendable {
 
 /// The variables of one request, with the values that were already computed.
 package final class CELVariables: Sendable {
-    /// The longest chain of variables that read each other.
+    /// The limit on the length of a chain of variables that read each other.
     static let depthMax = 50
 
     private let programs: [String: CELProgram]

@@ -2,11 +2,12 @@
 // capacities are grouped by domain. The API server validates selectors, and the scheduler evaluates them. No I/O.
 import API
 
-/// A device as selectors read it.
+/// A device in the form in which selectors see it: the value of the variable `device`.
 package struct CELDevice: Sendable {
     fileprivate let value: CELValue
 
-    /// `attributes` and `capacity` as they are in a ResourceSlice. Names without a domain belong to the driver.
+    /// `attributes` and `capacity` have the format of a ResourceSlice. A name without a domain gets the driver's name
+    /// as its domain.
     package init(
         driver: String, allowsMultipleAllocations: Bool, attributes: JSON?, capacity: JSON?
     ) throws(CELFailure) {
@@ -38,7 +39,8 @@ package struct CELDevice: Sendable {
         }
     }
 
-    /// A domain that the device does not have counts as an empty one, so that an expression needs no check for it.
+    /// Groups values by the domain in their names. Looking up a domain that the device does not have gives an empty
+    /// map, so that an expression need not check for it.
     private static func byDomain(_ values: [(String, CELValue)], _ driver: String) throws(CELFailure) -> CELValue {
         var domains: [String: CELEntries] = [:]
         for (name, value) in values {
@@ -58,7 +60,7 @@ package struct CELDevice: Sendable {
 
 /// A compiled selector.
 package struct CELDeviceSelector: Sendable {
-    /// Kubernetes' limit for one evaluation, and for the estimate of a new expression.
+    /// Kubernetes' cost limit for one evaluation, and for the estimated cost of a new expression.
     package static let costMax: UInt64 = 1_000_000
     private let program: CELProgram
 
@@ -91,7 +93,7 @@ package struct CELDeviceSelector: Sendable {
         }
     }
 
-    /// Whether the estimated cost is above the limit: a new expression like this is refused.
+    /// Whether the estimated cost exceeds the limit. The API server rejects such a selector when it is new.
     package var isTooComplex: Bool { program.cost.max > Self.costMax }
 
     package func matches(_ device: CELDevice) -> (result: Result<Bool, CELFailure>, cost: UInt64) {

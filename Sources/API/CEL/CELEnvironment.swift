@@ -35,8 +35,8 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// Makes cost estimates resolve the size of every value relative to this variable, even of values with another
-    /// root. Kubernetes does this for schema rules, and existing CRDs rely on the resulting estimates.
+    /// Makes cost estimates look up the size of every value in the schema of this variable, even for a value that comes
+    /// from another variable. Kubernetes does this for CRD validation rules, and existing CRDs rely on those estimates.
     package func measuringAll(from name: String) -> CELEnvironment {
         var changed = self
         changed.measuredRoot = name
@@ -51,8 +51,8 @@ package struct CELEnvironment: Sendable {
         return changed
     }
 
-    /// This environment with language features that Kubernetes does not enable everywhere: `cel.bind`, names in
-    /// backquotes, lists of mixed types. Device selectors have `cel.bind`.
+    /// This environment with language features that Kubernetes does not enable everywhere: `cel.bind` (which device
+    /// selectors have), names in backquotes, and list and map literals of mixed types.
     package func extended(
         bindings: Bool = true, escapedNames: Bool = false, mixedLiterals: Bool = false
     ) -> CELEnvironment {
@@ -83,7 +83,7 @@ package struct CELEnvironment: Sendable {
 extension CELEnvironment {
     func variable(_ name: String) -> CELSchema? { variables[name] }
 
-    /// The type that a name means, `int` for example.
+    /// The type with this name, such as `int`; nil if there is none.
     func namedType(_ name: String) -> CELType? {
         if let known = Self.types[name] { return known }
         if objects[name] != nil { return .object(name) }

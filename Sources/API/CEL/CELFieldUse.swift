@@ -1,8 +1,9 @@
-// Finds the fields of a variable that an expression names. Settings are checked with it: an expression that maps
-// `claims.email` needs one that reads `claims.email_verified`.
+// Finds the fields of a variable that an expression reads. The authentication configuration is checked with this: if
+// one expression maps `claims.email`, some expression must read `claims.email_verified`.
 
 extension CELEnvironment {
-    /// Fields by `variable.field` and `variable.?field`; `variable["field"]` does not count, as in Kubernetes' rules.
+    /// Returns the fields that `text` selects as `variable.field` or `variable.?field`. As in Kubernetes,
+    /// `variable["field"]` does not count.
     package static func fields(of variable: String, in text: String) throws(CELCompileError) -> Set<String> {
         var search = FieldSearch(variable: variable)
         search.visit(try Parser.parse(Source(text), Parser.Options()))
@@ -13,7 +14,7 @@ extension CELEnvironment {
 private struct FieldSearch {
     let variable: String
     var found: Set<String> = []
-    /// The visited nodes, since a node may occur at two places.
+    /// The nodes that were visited. A macro may reference one node twice.
     private var seen: Set<ObjectIdentifier> = []
 
     init(variable: String) { self.variable = variable }

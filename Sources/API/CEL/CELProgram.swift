@@ -4,7 +4,7 @@ import API
 package struct CELProgram: Sendable {
     /// The type of the result.
     package let type: CELType
-    /// The cost of a run, estimated from the schema.
+    /// The cost of one evaluation, estimated from the schemas.
     package let cost: CELCostRange
     private let run: Step
     private let variables: [(name: String, slot: Int)]
@@ -40,13 +40,13 @@ package struct CELProgram: Sendable {
     }
 }
 
-/// The content of a variable in one run.
+/// The value of a variable for one evaluation.
 package enum CELBinding: Sendable {
-    /// Data of an object. The expression reads the parts that it needs, by their schema.
+    /// JSON data with its schema. Its parts are converted only when the expression reads them.
     case data(JSON, CELSchema)
     case value(CELValue)
 
-    /// The content of a variable that is declared as `CELSchema.optional`.
+    /// The binding for a variable that is declared as `CELSchema.optional`. Nil data gives an empty optional.
     package static func optional(_ data: JSON?, _ schema: CELSchema) -> CELBinding {
         guard let data else { return .value(.optional(nil)) }
         do { return .value(.optional(try CELValue.read(data, schema))) } catch { return .data(data, schema) }
@@ -63,6 +63,6 @@ package enum CELBinding: Sendable {
 
 package struct CELOutcome: Sendable {
     package let result: Result<CELValue, CELFailure>
-    /// The cost of the run, also of a failed one. The caller subtracts it from the budget.
+    /// The cost of the evaluation, even if it failed. The caller subtracts it from its budget.
     package let cost: UInt64
 }

@@ -18,7 +18,7 @@ extension Checker {
             expression.kind = .call(plain, target: nil, arguments: arguments)
             return resolve(overloads, plain, nil, arguments, expression)
         }
-        // `sets.contains(a, b)` is one name.
+        // A function's name may contain dots: in `sets.contains(a, b)`, `sets` is not a receiver.
         if let prefix = target.qualifiedName, let overloads = functions.overloads(of: "\(prefix).\(function)") {
             let full = "\(prefix).\(function)"
             expression.kind = .call(full, target: nil, arguments: arguments)

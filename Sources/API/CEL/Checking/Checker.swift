@@ -5,12 +5,12 @@ struct Checker {
     let environment: CELEnvironment
     var unifier = Unifier()
     var problems: [Problem] = []
-    /// Variables of folds, innermost last.
+    /// The variables of the enclosing comprehensions, innermost last.
     private var locals: [(name: String, type: CELType)] = []
 
     init(_ environment: CELEnvironment) { self.environment = environment }
 
-    /// Writes the types into the nodes.
+    /// Type-checks a tree and writes the inferred types into its nodes.
     static func check(
         _ expression: Expression, in environment: CELEnvironment, _ source: Source
     ) throws(CELCompileError) {
@@ -53,7 +53,7 @@ struct Checker {
         case .call(let function, let target, let arguments): return call(function, target, arguments, expression)
         case .list(let elements): return .list(join(elements.map { ($0.value, $0.isOptional) }))
         case .map(let entries):
-            // Keys and values alternate, so that mistakes are reported in the order of the text.
+            // Check keys and values alternately, so that errors are reported in the order of the text.
             for entry in entries {
                 check(entry.key)
                 check(entry.value)
@@ -77,7 +77,8 @@ struct Checker {
         return .error
     }
 
-    /// The type of a variable or of a type name; nil if the name is unknown. Turns the node into that name.
+    /// Returns the type of a variable or type name; nil if the name is unknown. The node is rewritten to refer to that
+    /// variable or type.
     private func name(_ name: String, _ expression: Expression) -> CELType? {
         let plain = name.hasPrefix(".") ? String(name.dropFirst()) : name
         if let local = locals.last(where: { $0.name == name }) { return local.type }
@@ -90,7 +91,7 @@ struct Checker {
         return .type(meant)
     }
 
-    /// The common type of some expressions.
+    /// Checks the expressions and returns their common type; `dyn` if they have none.
     private mutating func join(_ parts: [(expression: Expression, isOptional: Bool)]) -> CELType {
         var joined: CELType?
         for (expression, isOptional) in parts {
@@ -180,6 +181,7 @@ struct Checker {
         return unifier.resolved(result)
     }
 
+    /// The types of a comprehension's first and second variable.
     private mutating func elementTypes(_ range: CELType, _ fold: Expression.Fold) -> (CELType, CELType) {
         switch range {
         case .list(let element): return fold.second == nil ? (element, .error) : (.int, element)

@@ -55,6 +55,8 @@ struct LiteralChecks {
         }
     }
 
+    /// Reports elements of a list or map literal whose type differs from the first one's. With `stops`, only the first
+    /// such element is reported.
     private mutating func checkSame(_ parts: [(expression: Expression, isOptional: Bool)], stops: Bool) {
         let types = parts.map { part in
             let type = part.expression.type ?? .dynamic

@@ -12,7 +12,7 @@ struct Unifier {
         return .parameter(next - 1)
     }
 
-    /// Replaces the signature's open types by new type variables.
+    /// Returns the overload's signature with fresh type variables in place of its type parameters.
     mutating func instantiate(_ overload: Overload) -> (parameters: [CELType], result: CELType) {
         if overload.openTypes == 0 { return (overload.parameters, overload.result) }
         let variables = (0..<overload.openTypes).map { _ in fresh() }
@@ -71,6 +71,8 @@ struct Unifier {
         }
     }
 
+    /// Binds a type variable to `type`, or checks `type` against its existing binding and keeps the more general of the
+    /// two.
     private mutating func resolve(_ variable: Int, with type: CELType) -> Bool {
         if type == .parameter(variable) { return true }
         if let known = bindings[variable] {
@@ -103,7 +105,7 @@ struct Unifier {
         return zip(inner, other).allSatisfy(isAtLeastAsGeneral)
     }
 
-    /// The type with all known bindings inserted; with `isFinal` open types become `dyn`.
+    /// Returns the type with all known bindings substituted. With `isFinal`, unbound type variables become `dyn`.
     func resolved(_ type: CELType, isFinal: Bool = false) -> CELType {
         if case .parameter(let variable) = type {
             return bindings[variable].map { resolved($0, isFinal: isFinal) } ?? (isFinal ? .dynamic : type)

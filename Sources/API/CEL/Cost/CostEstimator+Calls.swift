@@ -1,6 +1,7 @@
 // Estimates the cost of CEL function calls before the argument values are known. `Price` computes the actual cost.
 
 extension CostEstimator {
+    /// The estimated cost of a call, and the size of its result if that is known.
     struct CallCost {
         var cost: CELCostRange
         var size: Size?
@@ -59,7 +60,7 @@ extension CostEstimator {
         return found
     }
 
-    /// The cost of the call without the cost of its arguments.
+    /// Estimates the cost of the call itself, without its arguments, by its cost formula (`Price`).
     private mutating func price(
         _ price: Price, _ overload: Overload, _ target: Expression?, _ arguments: [Expression],
         _ expression: Expression
@@ -86,7 +87,7 @@ extension CostEstimator {
         case .search:
             return CallCost(cost: pattern(all[0], all[1]), size: Size(0, sizeOrUnknown(all[0]).max))
         case .matches:
-            // Upstream has no estimate for the plain function.
+            // Upstream estimates only `text.matches(pattern)`. The form `matches(text, pattern)` counts as 1.
             return CallCost(cost: target == nil ? CELCostRange(1) : pattern(all[0], all[1]))
         case .validation: return CallCost(cost: (sizeOrUnknown(arguments[0]) * text) * (128 * Price.patternFactor))
         case .containsAddress(let isText), .containsNetwork(let isText):
@@ -181,7 +182,7 @@ extension CostEstimator {
 
 // String and list functions.
 extension CostEstimator {
-    /// The size of a list's elements, from the schema if the list is data.
+    /// The size of a list's elements according to the schema; unknown if the list has no schema.
     private func elementSize(_ list: Expression) -> Size {
         guard let path = path(list) else { return .unknown }
         return declaredSize(.part(of: path, .elements)) ?? .unknown
@@ -222,6 +223,8 @@ extension CostEstimator {
         return CallCost(cost: size * Price.textFactor, size: size)
     }
 
+    /// Estimates `replace`. The result's size is `count` times that of the new text, plus the `kept` characters. Both
+    /// are computed separately for the largest and the smallest result, as upstream does.
     private mutating func replace(_ text: Expression, _ arguments: [Expression]) -> CallCost {
         let (size, old, new) = (sizeOrUnknown(text), sizeOrUnknown(arguments[0]), sizeOrUnknown(arguments[1]))
         let surrounded = { (size: UInt64) in size == .max ? size : size + 1 }

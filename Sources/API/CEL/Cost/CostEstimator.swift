@@ -5,7 +5,7 @@
 struct CostEstimator {
     typealias Size = CELCostRange
 
-    /// The origin of a value: a name, and the steps from there to the value.
+    /// One step on the path from a variable to a value. The path is used to find the value's schema, and so its size.
     enum PathStep {
         case field(String)
         case elements, keys, values, indexes
@@ -22,7 +22,7 @@ struct CostEstimator {
     }
 
     struct Path {
-        /// A variable, a type, or the first step from a value that has no origin in the data.
+        /// The name of a variable or type. For a part of a computed value it is the name of the first step.
         let root: String
         var steps: [PathStep]
 
@@ -33,6 +33,7 @@ struct CostEstimator {
         }
     }
 
+    /// The sizes of the keys and values of a map, or of the indexes and elements of a list.
     struct EntrySize {
         let isList: Bool
         let key: Size
@@ -64,7 +65,7 @@ struct CostEstimator {
         return estimator.cost(expression)
     }
 
-    /// A node that occurs at two places is estimated once.
+    /// Estimates the cost of an expression. The result is cached, because a macro may reference one node twice.
     mutating func cost(_ expression: Expression) -> CELCostRange {
         if let known = costs[ObjectIdentifier(expression)] { return known }
         let cost = compute(expression)
@@ -148,6 +149,7 @@ struct CostEstimator {
         return cost
     }
 
+    /// Declares a comprehension's variables, with the paths and sizes that follow from its range.
     private mutating func enter(_ fold: Expression.Fold) {
         let entry = entry(fold.range)
         let path = path(fold.range)

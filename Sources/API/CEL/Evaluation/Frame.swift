@@ -3,13 +3,14 @@
 import API
 
 struct Frame {
-    /// A variable's content.
+    /// The state of one variable.
     enum Slot {
         case value(CELValue)
         /// Reading the variable fails: its data is invalid, or the last step of an accumulator failed.
         case failure(CELFailure)
+        /// The caller supplied no binding for the variable with this name.
         case missing(String)
-        /// A name whose value is computed when it is first read.
+        /// A `cel.bind` variable whose value is computed when it is first read.
         case pending
     }
 
@@ -19,16 +20,17 @@ struct Frame {
     /// The cost of the policy variables that this evaluation computed. Each variable has its own limit.
     var variablesCost: UInt64 = 0
     var budget: StepBudget
-    /// The number of policy variables whose evaluation waits for this one.
+    /// How deeply this evaluation is nested in evaluations of policy variables.
     let depth: Int
     private var patterns: [String: Pattern] = [:]
     private var indexes: [UnsafeRawPointer: ObjectIndex] = [:]
 
-    /// Objects with more members get an index at the first look-up.
+    /// An object with more members than this is indexed when it is first searched.
     private static let comparedMax = 16
 
     private struct ObjectIndex {
-        /// Keeps the object alive: the key of the index is its address, which no other object may get.
+        /// The index is found by the address of the object's storage. Holding the object keeps that address from being
+        /// reused.
         let object: JSONObject
         let places: [String: Int]
     }
@@ -40,6 +42,7 @@ struct Frame {
         budget = StepBudget(left: CELLimits.stepsMax)
     }
 
+    /// Adds to the cost, and throws if it exceeds the limit.
     @inline(__always) mutating func spend(_ amount: UInt64) throws(CELFailure) {
         cost = cost.addingReportingOverflow(amount).overflow ? .max : cost &+ amount
         if cost > costMax { throw .costExceeded }

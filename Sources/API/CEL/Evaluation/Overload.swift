@@ -2,28 +2,31 @@
 // evaluator use it. A library is a list of overloads.
 
 struct Overload: Sendable {
-    /// The implementation. The types of the arguments were already compared with the signature.
+    /// The implementation, by number of arguments. The arguments' types have already been checked against the
+    /// signature.
     enum Body: Sendable {
-        /// The planner implements it (operators).
+        /// `Planner` compiles the call itself, as it does for operators.
         case planned
         case none(@Sendable () -> CELValue)
         case one(@Sendable (inout Frame, CELValue) throws -> CELValue)
         case two(@Sendable (inout Frame, CELValue, CELValue) throws -> CELValue)
         case many(@Sendable (inout Frame, [CELValue]) throws -> CELValue)
-        /// The second argument is a pattern; a constant one is compiled once.
+        /// The second argument is a regular expression. If it is a constant, it is compiled only once.
         case pattern(@Sendable (inout Frame, Pattern, [CELValue]) throws -> CELValue)
     }
 
     let function: String
-    /// Upstream's ID of the overload: the price of a call depends on it.
+    /// The overload's ID in cel-go, such as `index_list`.
     let id: String
+    /// Whether the first parameter is a receiver, as in `a.f(b)`.
     let isMember: Bool
     let parameters: [CELType]
     let result: CELType
+    /// The formula for the cost of a call.
     let price: Price
     let body: Body
 
-    /// The number of types that the signature leaves open.
+    /// The number of type parameters in the signature.
     let openTypes: Int
 
     init(
@@ -40,7 +43,8 @@ struct Overload: Sendable {
         openTypes = (parameters + [result]).reduce(0) { max($0, Self.openTypes(in: $1)) }
     }
 
-    /// A function of its first argument: `text.trim()`.
+    /// Creates the overload of a method such as `text.trim()`. The arguments are the function's name, the overload's
+    /// ID, the parameter types beginning with the receiver, and the result type.
     static func member(
         _ function: String, _ id: String, _ parameters: [CELType], _ result: CELType, price: Price = .unit,
         _ body: Body
@@ -53,7 +57,7 @@ struct Overload: Sendable {
         return type.parameters.reduce(0) { max($0, openTypes(in: $1)) }
     }
 
-    /// Whether values without static types fit the signature.
+    /// Whether these values fit the signature. It selects an overload at run time.
     func accepts(_ arguments: [CELValue]) -> Bool {
         arguments.count == parameters.count && zip(parameters, arguments).allSatisfy { Self.fits($1, $0) }
     }

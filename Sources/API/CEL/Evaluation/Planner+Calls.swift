@@ -62,7 +62,7 @@ extension Planner {
         }
     }
 
-    /// Operators; nil for functions of libraries.
+    /// Plans an operator; nil if the function is not one.
     private mutating func planned(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
         let first = plans.first?.run
         switch function {
@@ -167,7 +167,7 @@ extension Planner {
         }
     }
 
-    /// The constants of a list as a set; nil when some cannot be keys.
+    /// The elements of a constant list as a set, for a fast `in`; nil if an element cannot be a map key.
     private static func set(_ list: CELList) -> Set<CELKey>? {
         guard case .values(let values) = list else { return nil }
         let keys = values.compactMap { CELKey($0) }
@@ -211,6 +211,7 @@ extension Planner {
         return isConversion ? fixed(run) : Plan(run)
     }
 
+    /// Plans a call for which the checker found exactly one overload.
     private mutating func direct(_ overload: Overload, _ plans: [Plan]) -> Step {
         let price = overload.price
         let types = overload.parameters

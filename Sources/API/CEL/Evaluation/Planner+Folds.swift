@@ -2,7 +2,7 @@
 // what it does in cel-go's generic loop: the condition, the step, and their reads of the accumulator.
 
 extension Planner {
-    /// The range of a loop, and the slots for its elements.
+    /// The list or map that a comprehension iterates over, and the slots of its one or two variables.
     private struct Loop: Sendable {
         let range: Step
         let first: Int
@@ -70,7 +70,7 @@ extension Planner {
         }
     }
 
-    /// An element that decides the result takes precedence over elements that fail.
+    /// Plans `all` or `exists`. If an element decides the result, errors from other elements are ignored.
     private func quantifier(_ loop: Loop, _ test: @escaping Step, isAll: Bool) -> Plan {
         let conditionCost: UInt64 = isAll ? 2 : 3
         return Plan { frame in

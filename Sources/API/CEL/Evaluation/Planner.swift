@@ -9,7 +9,7 @@ struct Plan {
     let run: Step
     /// The value, if it is known before the evaluation.
     var constant: CELValue?
-    /// For a field selection: the same evaluation without the cost of the whole selection.
+    /// For a variable or selection: the same evaluation without the one cost unit for the expression as a whole.
     var bare: Step?
 
     init(_ run: @escaping Step, bare: Step? = nil) {
@@ -24,19 +24,19 @@ struct Plan {
 }
 
 struct Planner {
-    /// Slots by name, innermost last.
+    /// The local variables in scope, innermost last.
     private(set) var scope: [(name: String, slot: Int, compute: Step?)] = []
     private(set) var variables: [(name: String, slot: Int)] = []
     private(set) var slotCount = 0
     let environment: CELEnvironment
-    /// A failure that occurs with all data, as in `duration('x')`.
+    /// The first failure that occurs whatever the input is, as in `duration('x')`. It makes compilation fail.
     private(set) var flaw: CELFailure?
 
     init(_ environment: CELEnvironment) { self.environment = environment }
 
     mutating func note(_ failure: CELFailure) { flaw = flaw ?? failure }
 
-    /// Reads a variable, without a price.
+    /// Returns a step that reads a variable at no cost. A global variable gets its slot on first use.
     private mutating func read(_ name: String) -> Step {
         if let local = scope.last(where: { $0.name == name }) {
             let slot = local.slot
@@ -51,7 +51,8 @@ struct Planner {
         return { frame in try frame.read(slot) }
     }
 
-    /// A new local variable; `leave` ends it. With `compute` it gets its value when it is first read.
+    /// Declares a local variable and returns its slot; `leave` ends its scope. With `compute`, its value is computed
+    /// when it is first read.
     mutating func enter(_ name: String, compute: Step? = nil) -> Int {
         scope.append((name, slotCount, compute))
         slotCount += 1
@@ -160,7 +161,7 @@ extension Planner {
     }
 }
 
-// Selections: names, fields and elements, one after the other.
+// Selections: a variable or other expression followed by fields and indexes, such as `a.b[0].c`.
 extension Planner {
     /// One step of a selection.
     enum Qualifier: Sendable {
@@ -175,6 +176,8 @@ extension Planner {
         let isOptional: Bool
     }
 
+    /// Plans a selection. It collects the steps from the outermost inwards, plans the base expression, and applies the
+    /// steps to it in order. For `has(...)`, the last step only tests for presence.
     mutating func selection(_ expression: Expression) -> Plan {
         var links: [Link] = []
         var test: String?
@@ -201,6 +204,7 @@ extension Planner {
             }, bare: follow)
     }
 
+    /// Splits an expression into its operand and its last selection step; nil if it is not a selection.
     private mutating func link(_ expression: Expression) -> (Expression, Link)? {
         switch expression.kind {
         case .select(let operand, let field, false): return (operand, Link(qualifier: .field(field), isOptional: false))

@@ -3,34 +3,38 @@
 // numbers decide which rules a cluster accepts.
 
 enum Price: Sendable, Hashable {
+    /// Costs one unit.
     case unit
-    /// An access check. The budget of one expression allows two.
+    /// An authorization check. The cost limit of one expression allows two of them.
     case accessCheck
-    /// Parses the argument as a selector.
+    /// Parses the argument as a label or field selector.
     case selector
-    /// Reads all elements, or all characters of a text.
+    /// Reads all elements of a list, or all characters of a string.
     case traversal
-    /// Reads the first text `times` times. The result is as long as the text if `keepsSize`.
+    /// Reads the first string argument `times` times. With `keepsSize`, the result is estimated to be as long as that
+    /// string.
     case text(times: Double, keepsSize: Bool)
     case split, replace, join
-    /// Matches a pattern with a text.
+    /// Matches a regular expression against a string.
     case search, matches
     case containsAddress(isText: Bool), containsNetwork(isText: Bool)
+    /// Validates a string against a named format.
     case validation
-    // Prices that depend on the signature, not only on the function's name.
+    // The following formulas depend on the overload, not only on the function's name.
     /// `startsWith`, `endsWith`: the cost depends on the size of the receiver, the estimate on that of the argument.
     case affix
     case textToBytes, bytesToText, quote, format, contains
     case membership, textOrder, joinedText, joinedList
-    /// Creates a list that is as long as the result.
+    /// Creates a new list. The cost grows with its length.
     case newList
     case flatten, sort, sortByKeys, distinct
     case sets(times: Double)
 
+    /// The cost per character of a string. `patternFactor` is the cost per character of a regular expression.
     static let textFactor = 0.1
     static let patternFactor = 0.25
 
-    /// Whether the price applies when the signature is found only at run time.
+    /// Whether the formula also applies if the overload is chosen only at run time. Otherwise such a call costs 1.
     var isOfFunction: Bool {
         switch self {
         case .accessCheck, .selector, .traversal, .text, .split, .replace, .join, .search, .validation: true
@@ -56,7 +60,8 @@ enum Price: Sendable, Hashable {
         }
     }
 
-    /// The number of characters of the shorter text. Reads no more of a long text than it needs.
+    /// The number of characters in the shorter of two strings. The longer one is counted only if its byte count does
+    /// not decide.
     private static func smallerSize(_ a: String, _ b: String) -> UInt64 {
         let (short, long) = a.utf8.count <= b.utf8.count ? (a, b) : (b, a)
         let size = short.unicodeScalars.count
@@ -114,7 +119,7 @@ enum Price: Sendable, Hashable {
         var factor = 2.0
         switch Result(catching: { try list.element(0) }) {
         case .success(.string), .success(.bytes): factor += textFactor
-        // For unreadable data the call has failed before.
+        // If the element cannot be read, the call itself has already failed.
         case .success, .failure: break
         }
         return 11 + UInt64(Double(list.count * list.count) * factor)

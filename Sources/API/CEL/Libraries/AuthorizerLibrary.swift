@@ -4,7 +4,7 @@ import API
 
 /// An access check: whether a user may carry out a request.
 package struct CELAccessCheck: Sendable, Hashable {
-    /// A service account (`namespace`, `name`) instead of the user of the request.
+    /// The service account to check instead of the request's user; nil if the expression names none.
     package var serviceAccount: (namespace: String, name: String)? {
         accountName.isEmpty ? nil : (accountNamespace, accountName)
     }
@@ -19,7 +19,7 @@ package struct CELAccessCheck: Sendable, Hashable {
     package var subresource = ""
     package var namespace = ""
     package var name = ""
-    /// The selector as the expression gives it. An unreadable selector is ignored.
+    /// The field selector as the expression gives it. An invalid selector is ignored.
     package var fieldSelector = ""
     package var labelSelector = ""
 
@@ -52,7 +52,7 @@ enum AuthorizerType {
     static let decision = CELType.object("kubernetes.authorization.Decision")
 }
 
-/// An access check while an expression builds it, or its result.
+/// The value of a partly built access check, such as `authorizer.group('apps')`, or the decision of a finished one.
 package enum AuthorizerValue: Sendable {
     case authorizer(any CELAuthorizer, CELAccessCheck)
     case path(any CELAuthorizer, CELAccessCheck)

@@ -2,7 +2,7 @@
 // validation errors, if any.
 import API
 
-/// The cases have the names that expressions use.
+/// A named string format. The cases are named as in expressions.
 package enum NamedFormat: String, Sendable, CaseIterable {
     case dns1123Label, dns1123Subdomain, dns1035Label, qualifiedName
     case dns1123LabelPrefix, dns1123SubdomainPrefix, dns1035LabelPrefix, labelValue
@@ -19,7 +19,7 @@ package enum NamedFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// The length of an equivalent pattern: a check costs as much as a match with it.
+    /// The length of upstream's regular expression for this format. A check costs as much as a match with it.
     var patternSize: Int {
         switch self {
         case .dns1123Label, .dns1035Label, .dns1123LabelPrefix, .dns1035LabelPrefix: 30
@@ -50,7 +50,8 @@ package enum NamedFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// A prefix may end with a dash, since the server appends characters.
+    /// Replaces a trailing dash with a letter. A `generateName` prefix may end with a dash, because the server appends
+    /// characters.
     private static func completed(_ text: String) -> String {
         text.utf8.count > 1 && text.hasSuffix("-") ? text.dropLast() + "a" : text
     }

@@ -2,6 +2,7 @@
 // and set operations.
 
 enum ListLibrary {
+    /// The type parameter of the generic overloads.
     private static let a = CELType.parameter(0)
     private static let list = CELType.list(a)
     private static let comparable: [CELType] = [

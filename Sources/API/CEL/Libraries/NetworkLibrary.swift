@@ -1,7 +1,7 @@
 // The CEL library for IP addresses and CIDRs: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`.
 import API
 
-/// A range as the expression gives it, whose address may have host bits.
+/// A CIDR value in CEL. Unlike `CIDR`, it keeps the host bits of its address.
 package struct AddressRange: Sendable, Hashable {
     package let address: IPAddress
     package let prefix: Int
@@ -41,7 +41,7 @@ enum NetworkLibrary {
         return address
     }
 
-    /// The reason why a text is not an address.
+    /// Go's reason why a text is not an IP address.
     private static func flaw(of text: String) -> String {
         let bytes = Array(text.utf8)
         guard let mark = bytes.first(where: { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }),

@@ -1,5 +1,6 @@
 // The CEL constructors of mutating policies: `Object{spec: Object.spec{replicas: 2}}` and `JSONPatch{op: 'add', ...}`.
-// The types need no schema; `typeMismatch` finds type names that contradict the fields.
+// These types have no schema. Instead, `typeMismatch` checks afterwards that each type name matches the path of its
+// field.
 
 enum PatchLibrary {
     static let overloads: [Overload] = [
@@ -26,8 +27,8 @@ enum PatchLibrary {
 }
 
 extension CELValue {
-    /// The first type name in an apply configuration or in a list of patch operations that contradicts its field, if
-    /// any.
+    /// The error message if an apply configuration or a list of patch operations has a type name that does not match
+    /// its field; otherwise nil.
     package var typeMismatch: String? {
         switch self {
         case .structure(let structure): structure.typeMismatch

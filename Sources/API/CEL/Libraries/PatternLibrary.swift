@@ -1,4 +1,5 @@
-// The CEL regular-expression functions `find` and `findAll`.
+// The CEL regular-expression functions `find` and `findAll`. `Overload.member` describes the arguments, and `price` is
+// the formula for a call's cost.
 
 enum PatternLibrary {
     static let overloads: [Overload] = [

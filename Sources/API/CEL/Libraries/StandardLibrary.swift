@@ -153,8 +153,7 @@ enum TextSearch {
         }
     }
 
-    /// Takes linear time on average. In the worst case the time is the product of both sizes, which the price of a call
-    /// covers.
+    /// A naive search. It takes linear time on average, and the product of both sizes in the worst case.
     private static func first(
         _ part: UnsafeBufferPointer<UInt8>, in text: UnsafeBufferPointer<UInt8>, from start: Int
     ) -> Int? {

@@ -158,13 +158,14 @@ enum TextLibrary {
             .many { .string(try replace($1, limit: try int($1[3]), &$0)) })
     ]
 
-    /// A negative limit means no limit.
+    /// Replaces at most `limit` occurrences; a negative limit means all. It splits at the old text and joins with the
+    /// new.
     private static func replace(
         _ arguments: [CELValue], limit: Int, _ frame: inout Frame
     ) throws(CELFailure) -> String {
         let (text, old, new) = (try string(arguments[0]), try string(arguments[1]), try string(arguments[2]))
         let pieces = try split(text, old, limit: limit < 0 ? -1 : limit.addingReportingOverflow(1).partialValue, &frame)
-        // An empty text occurs before each character and at the end.
+        // An empty search string matches before each character and at the end.
         let parts = old.isEmpty && limit != 0 ? surrounded(text, limit) : pieces
         let length = text.utf8.count + parts.count * new.utf8.count
         if length > CELLimits.resultMax { throw .interrupted }
@@ -172,6 +173,7 @@ enum TextLibrary {
         return parts.joined(separator: new)
     }
 
+    /// Splits a string at the first `limit` matches of the empty string, or at all of them if `limit` is negative.
     private static func surrounded(_ text: String, _ limit: Int) -> [String] {
         var parts = [""]
         for scalar in text.unicodeScalars {

@@ -8,7 +8,7 @@ enum TimeZones {
     private static let keptMax = 1000
     private static let known = Mutex<[String: ZoneRules]>([:])
 
-    /// Seconds east of Greenwich at a time.
+    /// The offset of a time zone at an instant, in seconds east of UTC.
     static func offset(_ name: String, at seconds: Int64) throws(CELFailure) -> Int64 {
         if name.isEmpty || name == "UTC" { return 0 }
         if name.utf8.contains(UInt8(ascii: ":")) { return try fixed(name) }

@@ -17,6 +17,7 @@ package struct SemanticVersion: Sendable, Hashable {
     let major: UInt64
     let minor: UInt64
     let patch: UInt64
+    /// The pre-release identifiers: `rc` and `1` in `1.2.3-rc.1`.
     private let release: [Identifier]
     private let build: [String]
 

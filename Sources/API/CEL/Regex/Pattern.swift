@@ -16,7 +16,7 @@ struct Pattern: Sendable {
         case anyButNewline
         case assert(Assertion)
         case jump(Int)
-        /// The first alternative is preferred.
+        /// Continues at both instructions. A match through the first one is preferred.
         case split(Int, Int)
         case match
     }
@@ -41,7 +41,7 @@ struct Pattern: Sendable {
         try search(text, from: 0, isTest: true, &budget) != nil
     }
 
-    /// The first match from a position on. Positions count bytes.
+    /// The byte range of the first match at or after the byte offset `start`.
     func first(
         in text: String, from start: Int = 0, _ budget: inout StepBudget
     ) throws(CELFailure) -> Range<Int>? {
@@ -69,7 +69,8 @@ struct Pattern: Sendable {
         return found
     }
 
-    /// The alternatives that are still possible at one position of the text, in order of preference, each once.
+    /// The threads of the Pike VM at one position of the text, in order of preference. `places` holds each thread's
+    /// instruction, and `starts` the offset at which its match began.
     private struct Threads {
         var places: [Int32] = []
         var starts: [Int] = []
@@ -84,6 +85,7 @@ struct Pattern: Sendable {
             generation += 1
         }
 
+        /// Marks an instruction as visited at this position. Returns false if it already was.
         mutating func enter(_ place: Int) -> Bool {
             if seen[place] == generation { return false }
             seen[place] = generation
@@ -91,6 +93,8 @@ struct Pattern: Sendable {
         }
     }
 
+    /// Runs all threads in lockstep, one character at a time, and starts a new thread at each position until a match is
+    /// found. A match ends the less preferred threads. With `isTest`, any match is returned at once.
     private func search(
         _ text: String, from start: Int, isTest: Bool, _ budget: inout StepBudget
     ) throws(CELFailure) -> Range<Int>? {
@@ -142,7 +146,8 @@ struct Pattern: Sendable {
         }
     }
 
-    /// Follows jumps and assertions up to instructions that read a character.
+    /// Adds a thread at the instruction `place`. Jumps, splits and assertions are followed at once, so that every added
+    /// thread stands at an instruction that reads a character or at `match`.
     private func add(
         _ place: Int, from start: Int, to threads: inout Threads, _ before: Unicode.Scalar?, _ after: Unicode.Scalar?,
         _ stack: inout [Int]
@@ -206,6 +211,7 @@ private struct PatternCompiler {
         }
     }
 
+    /// Replaces the placeholder at `place` with a split between the next instruction and `end`.
     private mutating func split(isGreedy: Bool, at place: Int, past end: Int) {
         instructions[place] = isGreedy ? .split(place + 1, end) : .split(end, place + 1)
     }

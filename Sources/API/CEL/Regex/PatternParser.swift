@@ -173,7 +173,7 @@ struct PatternParser {
         return node
     }
 
-    /// How often nested repetitions copy their innermost part into the program.
+    /// The largest number of copies that nested repetitions make of any part of the pattern.
     private static func size(_ node: PatternNode) -> Int {
         switch node {
         case .repeated(let inner, let least, let most, _):

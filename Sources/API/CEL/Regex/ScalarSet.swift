@@ -3,6 +3,7 @@
 struct ScalarSet: Sendable {
     private var ranges: [ClosedRange<UInt32>] = []
     private var categories: [(category: String, isNegated: Bool)] = []
+    /// Nested classes, such as `\d` inside brackets.
     private var others: [ScalarSet] = []
     var isNegated = false
     var ignoresCase = false

@@ -7,7 +7,7 @@ final class Expression {
     indirect enum Kind {
         case literal(CELValue)
         case name(String)
-        /// A test checks whether the field exists: `has(a.b)`.
+        /// A field selection `a.b`. With `isTest` it is `has(a.b)`, which only checks that the field exists.
         case select(Expression, field: String, isTest: Bool)
         case call(String, target: Expression?, arguments: [Expression])
         case list([Element])
@@ -38,26 +38,29 @@ final class Expression {
         let offset: Int
     }
 
-    /// The purpose of a fold. The evaluator runs it directly; the checker and the cost estimate use the fold's parts.
+    /// The macro that a comprehension came from. The evaluator implements each macro directly, while the checker and
+    /// the cost estimator use the generic parts of `Fold`.
     enum Purpose {
         case all(Expression)
         case exists(Expression)
         case existsOne(Expression)
-        /// A list of values; the filter may be missing.
+        /// `map`, `filter` and `transformList`, which build a list.
         case collect(Expression, filter: Expression?)
-        /// A map with the keys of the range.
+        /// `transformMap`, which builds a map with the keys of the range.
         case insert(Expression, filter: Expression?)
-        /// A map that joins the small maps of all steps.
+        /// `transformMapEntry`, which merges the maps of all steps.
         case merge(Expression, filter: Expression?)
-        /// A name for a value: `cel.bind`.
+        /// `cel.bind`, which gives a value a name.
         case bind
     }
 
-    /// Visits each element of a list or map, and returns `result`.
+    /// A comprehension. `accumulator` starts as `initial`. For each element of `range`, while `condition` holds, it
+    /// becomes the value of `step`. Then `result` is evaluated.
     struct Fold {
         let purpose: Purpose
         let range: Expression
-        /// The name for the element, or for the key of a map; with a second variable, for the index or key.
+        /// The loop variable: a list's element or a map's key. If there is a `second` variable, this one is the index
+        /// or key, and the second is the value.
         let variable: String
         let second: String?
         let accumulator: String
@@ -72,15 +75,16 @@ final class Expression {
     let offset: Int
     /// The length of the longest path from this node down.
     let height: Int
-    /// The nesting by Kubernetes' rules: counts operators, selections and calls of members, but no nodes that macros
-    /// add.
+    /// The nesting depth as Kubernetes counts it: operators, selections and method calls count, but nodes that macros
+    /// add do not.
     var nesting: Int
 
     // The results of the checker.
     var type: CELType?
     var overloads: [Overload] = []
+    /// Whether the checker has replaced the type variables in `type`.
     var isSettled = false
-    /// The type that a name stands for.
+    /// If the node is the name of a type, such as `int`, that type as a value.
     var constant: CELValue?
 
     init(_ kind: Kind, at offset: Int) {

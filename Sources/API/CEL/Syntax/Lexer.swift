@@ -28,7 +28,7 @@ struct Lexer {
         }
     }
 
-    /// Reports the character at `at`, which belongs to no token that began at `start`, and continues after it.
+    /// Reports the text from `start` through the current character as an invalid token, and continues after it.
     private mutating func reject(from start: Int) {
         let end = min(at + 1, source.scalars.count)
         problems.append(
@@ -144,7 +144,7 @@ extension Lexer {
 extension Lexer {
     private struct QuotedStart {
         let quote: Unicode.Scalar
-        /// Characters before the quote: `b`, `r`.
+        /// The number of characters before the quote, as in `b"..."` or `r"..."`.
         let prefix: Int
         let isBytes: Bool
         let isRaw: Bool
@@ -169,7 +169,7 @@ extension Lexer {
             return scanBody(start.quote, isRaw: start.isRaw, isLong: false) ? kind : nil
         }
         at += 2
-        // Otherwise the two quotes are an empty text, and another token follows.
+        // Without a closing triple quote, the first two quotes are an empty string and another token follows.
         if !scanBody(start.quote, isRaw: start.isRaw, isLong: true) { at = inner + 1 }
         return kind
     }
@@ -190,7 +190,7 @@ extension Lexer {
         return false
     }
 
-    /// Leaves `at` at the first invalid character.
+    /// Scans an escape sequence. If it is invalid, returns false and leaves `at` at the offending character.
     private mutating func scanEscape() -> Bool {
         at += 1
         guard let scalar = peek() else { return false }

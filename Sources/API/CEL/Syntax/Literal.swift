@@ -4,8 +4,7 @@ enum Literal {
     /// The reason why a literal has no value.
     struct Flaw: Error { let message: String }
 
-    /// The characters of a string, or the bytes of a bytes literal. `text` includes the quotes and the prefix
-    /// (`r"..."`, `b'...'`).
+    /// Decodes a string literal. `text` includes the quotes and the prefix, as in `r"..."`.
     static func string(_ text: [Unicode.Scalar]) throws(Flaw) -> String {
         var out = String.UnicodeScalarView()
         try each(text, isBytes: false) { value, _ in
@@ -14,6 +13,7 @@ enum Literal {
         return String(out)
     }
 
+    /// Decodes a bytes literal. `text` includes the quotes and the prefix, as in `b'...'`.
     static func bytes(_ text: [Unicode.Scalar]) throws(Flaw) -> [UInt8] {
         var out: [UInt8] = []
         try each(Array(text.dropFirst()), isBytes: true) { value, isByte in

@@ -2,6 +2,8 @@
 // and calls that follow them.
 
 extension Parser {
+    /// Parses a primary expression with the selections, indexes and calls after it. With `isSigned`, a leading minus
+    /// may be part of a number.
     mutating func member(isSigned: Bool) throws(Stop) -> Expression {
         var value = try primary(isSigned: isSigned)
         while true {
@@ -53,7 +55,7 @@ extension Parser {
         }
     }
 
-    /// Reads from after the opening parenthesis up to the closing one.
+    /// Parses the arguments of a call, from after the opening parenthesis through the closing one.
     private mutating func arguments() throws(Stop) -> [Expression] {
         if take(.closeParen) != nil { return [] }
         var arguments = [try expression()]
@@ -136,7 +138,8 @@ extension Parser {
 
     private static let reserved: Set<String> = PropertyName.reserved
 
-    /// A variable, a call, or the type of a structure.
+    /// Parses an expression that begins with a name: a variable, a function call, or a constructor such as
+    /// `Object{...}`.
     private mutating func named(leadingDot: Token?) throws(Stop) -> Expression {
         let first = token
         if let brace = structureBrace() { return try structure(leadingDot: leadingDot, brace: brace) }
@@ -154,7 +157,7 @@ extension Parser {
         return try callOrMacro(full, target: nil, arguments, at: open.range.lowerBound)
     }
 
-    /// The position of the `{` after `a.b.c`, if there is one.
+    /// The index of the `{` token if the input continues like `a.b.c{`; otherwise nil.
     private func structureBrace() -> Int? {
         var place = at + 1
         while tokens[place].kind == .symbol(.dot), tokens[place + 1].kind == .identifier { place += 2 }

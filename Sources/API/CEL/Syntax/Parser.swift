@@ -10,7 +10,7 @@ struct Parser {
         var hasEscapedNames = false
     }
 
-    /// Ends the parsing. The problem is already recorded.
+    /// Thrown to stop parsing. The error has already been added to `problems`.
     struct Stop: Error {}
 
     let source: Source
@@ -51,15 +51,15 @@ struct Parser {
 
     func isNext(_ symbol: Symbol) -> Bool { tokens[at].kind == .symbol(symbol) }
 
-    /// Takes the next token if it is this symbol.
+    /// Consumes and returns the next token if it is this symbol.
     mutating func take(_ symbol: Symbol) -> Token? {
         guard isNext(symbol) else { return nil }
         defer { at += 1 }
         return tokens[at]
     }
 
-    /// Takes the token that must follow. As in upstream's parser, a missing or additional token is reported, and the
-    /// parsing continues.
+    /// Consumes a token that must follow. As in upstream's parser, one missing or extra token is reported and parsing
+    /// continues; any other mismatch stops it.
     mutating func expect(_ symbol: Symbol) throws(Stop) -> Token {
         if let token = take(symbol) { return token }
         let wrong = token
@@ -74,7 +74,7 @@ struct Parser {
         return wrong
     }
 
-    /// Takes the closing bracket of a constructor after an element.
+    /// Consumes the closing bracket of a list, map or object constructor.
     mutating func close(_ symbol: Symbol) throws(Stop) {
         if take(symbol) != nil { return }
         let follows = at + 1 < tokens.count && [.symbol(symbol), .symbol(.comma)].contains(tokens[at + 1].kind)
@@ -130,7 +130,7 @@ struct Parser {
         return Stop()
     }
 
-    /// Reports a mistake after which the parsing can continue.
+    /// Reports an error after which parsing can continue, and returns a placeholder node.
     mutating func report(_ message: String, at offset: Int) -> Expression {
         problems.append(Problem(offset: offset, message: message))
         return Expression(.invalid, at: offset)
@@ -142,7 +142,7 @@ struct Parser {
     }
 
     mutating func checked(_ made: Expression) throws(Stop) -> Expression {
-        // Macros and brackets add levels to those of the text.
+        // The tree's height has a higher limit, because macros and brackets add levels that `nesting` does not count.
         if made.nesting > CELLimits.depthMax || made.height > 4 * CELLimits.depthMax {
             throw fail("max recursion depth exceeded", at: -1)
         }
@@ -197,7 +197,7 @@ extension Parser {
 
     private static let levels = [Operator.relations, Operator.sums, Operator.products]
 
-    /// Operators with the same strength, from left to right.
+    /// Parses left-associative binary operators of one precedence level, which is an index into `levels`.
     private mutating func binary(_ level: Int) throws(Stop) -> Expression {
         if level == Self.levels.count { return try unary() }
         var left = try binary(level + 1)

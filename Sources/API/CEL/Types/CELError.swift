@@ -25,8 +25,8 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var description: String { message }
 
-    /// For `&&`, `||` and similar operators: returns a failure that the other operand may still override. Throws a
-    /// failure that ends the whole evaluation.
+    /// Handles an error in one operand of `&&`, `||`, `all` or `exists`. An ordinary error may still be overridden by
+    /// another operand, so the first such error is returned. A cost or interruption error is thrown.
     static func absorbed(_ error: any Error, after first: CELFailure?) throws(CELFailure) -> CELFailure {
         let failure = CELFailure(error)
         if failure.kind != .value { throw failure }
@@ -38,7 +38,7 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
     static let interrupted = CELFailure("operation interrupted", kind: .interrupted)
 }
 
-/// One mistake in a text.
+/// One error in the source of an expression.
 package struct CELIssue: Sendable, Hashable {
     package let message: String
     /// The line, counted from 1.
@@ -47,7 +47,7 @@ package struct CELIssue: Sendable, Hashable {
     package let column: Int
 }
 
-/// A text that does not compile.
+/// The error for an expression that does not compile.
 package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// Longer lines are not repeated in the description.
     static let lineMax = 16_384
@@ -65,7 +65,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
         self.source = source
     }
 
-    /// The result has none of the expected types.
+    /// The error for an expression whose result has none of the expected types.
     init(result: CELType, expected: [CELType], _ source: Source) {
         self.init([], in: source)
         let names = expected.map(\.declared)
@@ -73,13 +73,13 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
         verdict = "must evaluate to \(wanted) but got \(result.declared)"
     }
 
-    /// The expression can never run.
+    /// The error for an expression that would fail with every input.
     init(flaw: CELFailure, _ source: Source) {
         self.init([], in: source)
         verdict = "program instantiation failed: \(flaw.message)"
     }
 
-    /// Each issue with its line and a mark below the place, in upstream's format.
+    /// Each issue with its source line and a caret under its column, in upstream's format.
     package var description: String { verdict ?? issues.map(text).joined(separator: "\n") }
 
     /// The message that Kubernetes shows when it rejects the object with this expression.
@@ -97,7 +97,7 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     }
 }
 
-/// A mistake by its offset in the text.
+/// An error with its offset in the source.
 struct Problem {
     /// The position in characters; -1 if the problem concerns the whole expression.
     let offset: Int

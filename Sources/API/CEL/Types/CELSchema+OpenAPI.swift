@@ -1,6 +1,6 @@
-// Turns the schema of a CustomResourceDefinition (`openAPIV3Schema`) into a `CELSchema`. Parts that expressions may not
-// read are left out: properties without a type, and lists and maps of them. Sizes without a limit are estimated from
-// the largest request, as in Kubernetes, since the cost estimates of rules depend on them.
+// Converts the schema of a CustomResourceDefinition (`openAPIV3Schema`) to a `CELSchema`. Parts that expressions may
+// not read are left out: properties without a type, and lists and maps of such values. Where the schema sets no maximum
+// size, one is derived from the largest request, as in Kubernetes. The cost estimates of rules depend on these sizes.
 import API
 
 extension CELSchema {
@@ -45,7 +45,8 @@ private struct OpenAPISchema {
 
     private func limit(_ key: String) -> Int64? { json[key]?.int.map { max(0, $0) } }
 
-    /// A character can have four bytes.
+    /// The maximum size of a string in bytes: `maxLength` times 4, because a character can have four bytes. `unlimited`
+    /// is used if there is no `maxLength`.
     private func textMax(_ unlimited: Int64) -> Int64 {
         limit("maxLength").map { $0.multipliedReportingOverflow(by: 4).overflow ? .max : $0 * 4 } ?? unlimited
     }
@@ -81,6 +82,8 @@ private struct OpenAPISchema {
         return .object(name, found, bytesMin: bytesMin, isNullable: isNullable)
     }
 
+    /// The schema's properties. At the root of a resource, `apiVersion`, `kind`, `metadata.name` and
+    /// `metadata.generateName` are added unless the schema declares all of them.
     private var properties: JSONObject {
         var properties = json["properties"]?.object ?? [:]
         let metadata = properties["metadata"]

@@ -1,11 +1,12 @@
-// The schema of the data that a CEL expression reads. Schemas of CustomResourceDefinitions, the table of built-in kinds
-// and the variables of policies are all converted to it. The checker reads the types, the evaluator the meaning of the
-// data (a text with format `date-time` is a time), and the estimate the sizes. Immutable.
+// The schema of the data that a CEL expression reads. The schemas of CustomResourceDefinitions, built-in kinds and
+// policy variables are all converted to this form. The type checker uses its types, and the cost estimator its sizes.
+// The evaluator uses it to interpret JSON: a string with the format `date-time`, for example, becomes a timestamp.
+// Immutable.
 import API
 
 package final class CELSchema: Sendable {
     package enum Shape: Sendable {
-        /// Any data. Its types are found during the evaluation.
+        /// Any JSON value. Its type is known only at run time.
         case dynamic
         case intOrString
         case bool, int, double, string, bytes, duration, date, timestamp
@@ -18,7 +19,7 @@ package final class CELSchema: Sendable {
         case foreign
     }
 
-    /// The type of a list, which determines equality and `+`.
+    /// The list's `x-kubernetes-list-type`, which determines how `==` and `+` work. `ordered` stands for `atomic`.
     package enum ListIdentity: Sendable, Hashable {
         case ordered, set
         case map(keys: [String])
@@ -37,7 +38,7 @@ package final class CELSchema: Sendable {
 
     package let shape: Shape
     package let type: CELType
-    /// The largest number of elements, members or characters; -1: no limit.
+    /// The maximum number of elements, members or bytes; -1 if there is no limit.
     let sizeMax: Int64
     /// The smallest size of such data in JSON, in bytes.
     package let bytesMin: Int64
@@ -88,7 +89,8 @@ package final class CELSchema: Sendable {
         return CELSchema(shape, .object(name), bytesMin: bytesMin, isNullable: isNullable)
     }
 
-    /// A property by its name in expressions. After a dot, reserved words need no underscores.
+    /// Looks up a property by its name in expressions. A reserved word is also found unescaped: `namespace` for
+    /// `__namespace__`.
     func property(_ name: String) -> Property? {
         guard case .object(let properties) = shape else { return nil }
         if let found = properties[name] { return found }

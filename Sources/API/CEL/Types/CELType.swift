@@ -11,11 +11,11 @@ package indirect enum CELType: Sendable, Hashable {
     case map(CELType, CELType)
     /// A type as a value: `int` in `type(x) == int`.
     case type(CELType?)
-    /// Data with fields, by name.
+    /// An object type with fields, identified by its name.
     case object(String)
     /// A type of a library: `net.IP`, `optional_type(int)`.
     case opaque(String, [CELType])
-    /// An open type, which follows from the arguments of a call.
+    /// A type parameter or type variable, which is inferred from the arguments of a call.
     case parameter(Int)
 
     package static func optional(_ type: CELType) -> CELType { .opaque("optional_type", [type]) }
@@ -69,7 +69,7 @@ extension CELType: CustomStringConvertible {
         parameters.isEmpty ? name : "\(name)(\(parameters.map(inner).joined(separator: ", ")))"
     }
 
-    /// The name without parameters. It is equal for types whose values cannot be distinguished.
+    /// The name without type parameters, such as `list`. Two types are equal at run time if their names are.
     var name: String {
         switch self {
         case .dynamic: "dyn"

@@ -33,7 +33,7 @@ package struct CELDuration: Sendable, Hashable {
         nanoseconds = exact
     }
 
-    /// One number and its unit.
+    /// Parses one number with its unit, and returns it in nanoseconds.
     private static func part(_ rest: inout ArraySlice<UInt8>) -> Int128? {
         let whole = rest.prefix { $0 &- 48 < 10 }
         rest = rest[whole.endIndex...]

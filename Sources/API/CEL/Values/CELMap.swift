@@ -63,7 +63,7 @@ package struct CELEntries: Sendable {
     private(set) var values: [CELValue] = []
     private var normalized: [CELKey] = []
     private var places: [CELKey: Int] = [:]
-    /// The value of every key that is missing.
+    /// The value that every missing key has, as an array of one element; empty if there is no such value.
     private let fallback: [CELValue]
 
     package init() { fallback = [] }
@@ -80,7 +80,7 @@ package struct CELEntries: Sendable {
 
     func has(_ key: CELKey) -> Bool { place(key) != nil }
 
-    /// Replaces the value if the key exists.
+    /// Adds an entry, or replaces the value if the key exists.
     mutating func set(_ key: CELValue, _ value: CELValue) throws(CELFailure) {
         guard let normal = CELKey(key) else { throw CELFailure("unsupported key type: \(key.runtimeType.name)") }
         if let place = place(normal) {

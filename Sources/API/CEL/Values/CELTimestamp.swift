@@ -100,7 +100,7 @@ struct CalendarFields {
     let dayOfYear: Int64, dayOfWeek: Int64
     let hour: Int64, minute: Int64, second: Int64
 
-    /// `seconds` since 1970 by the local clock.
+    /// `seconds` counts from 1970 and already includes the time zone's offset.
     init(localSeconds seconds: Int64) {
         let days = (seconds >= 0 ? seconds : seconds - 86_399) / 86_400
         let rest = seconds - days * 86_400

@@ -1,5 +1,5 @@
-// Converts JSON to CEL values according to its schema, and back. The reverse turns the result of a mutating policy into
-// a patch.
+// Converts JSON to CEL values according to a schema, and CEL values back to JSON. The latter turns the result of a
+// mutating policy into a patch.
 import API
 
 extension CELValue {

@@ -23,7 +23,7 @@ package enum CELValue: Sendable {
     indirect case version(SemanticVersion)
     case format(NamedFormat)
     indirect case authorizer(AuthorizerValue)
-    /// Made by a mutating policy: `Object.spec{...}`, `JSONPatch{...}`.
+    /// An object that a mutating policy constructed: `Object.spec{...}` or `JSONPatch{...}`.
     case structure(CELStructure)
     /// `variables` of a policy.
     case variables(CELVariables)
@@ -71,6 +71,7 @@ package enum CELValue: Sendable {
         }
     }
 
+    /// Whether this is the zero value of its type, for `optional.ofNonZeroValue`.
     var isZero: Bool {
         switch self {
         case .null: true
@@ -104,7 +105,7 @@ package enum CELList: Sendable {
         }
     }
 
-    /// The caller checks that the index is valid.
+    /// Returns an element. The caller must have checked the index.
     func element(_ index: Int) throws(CELFailure) -> CELValue {
         switch self {
         case .values(let values): values[index]

@@ -64,6 +64,7 @@ enum Comparison {
         }
     }
 
+    /// The less common cases of `equals`: library types, constructed objects, and numbers of different types.
     private static func equalsRarely(
         _ left: CELValue, _ right: CELValue, _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
@@ -165,7 +166,7 @@ extension CELMap {
     }
 }
 
-/// Numbers of different types.
+/// A number of any CEL type, for comparisons between different types.
 private enum Number {
     case whole(Int128)
     case double(Double)

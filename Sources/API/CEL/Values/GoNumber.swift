@@ -2,14 +2,14 @@
 import Glibc
 
 enum GoNumber {
-    /// `%g`: the shortest text that identifies the number.
+    /// Formats a number like `%g`, with the fewest digits that identify it.
     static func shortest(_ value: Double) -> String {
         guard let decimal = Decimal(value) else { return special(value) }
         let exponent = decimal.point - 1
         return exponent < -4 || exponent >= 6 ? decimal.scientific : decimal.plain
     }
 
-    /// The shortest text without an exponent.
+    /// Formats a number without an exponent, with the fewest digits that identify it.
     static func fixed(_ value: Double) -> String { Decimal(value)?.plain ?? special(value) }
 
     /// Formats a number like `%f`, with this precision.

@@ -18,8 +18,8 @@ package struct URLReference: Sendable, Hashable {
 
     init(_ text: String) throws(CELFailure) {
         do throws(Flaw) {
-            // Go parses the text as a request's URL, which has no fragment: the whole text must be valid as one, and is
-            // then parsed again without the fragment.
+            // As upstream does, first validate the whole text as a request URL, in which `#` has no special meaning.
+            // Then parse it again without the fragment.
             var whole = URLReference()
             try whole.parse(text)
             let parts = text.split(separator: "#", maxSplits: 1, omittingEmptySubsequences: false)
@@ -122,7 +122,7 @@ package struct URLReference: Sendable, Hashable {
         throw Flaw(message: "invalid port \(Go.quote(String(text))) after host")
     }
 
-    /// Replaces `%41`. In host names only bytes beyond ASCII may be encoded.
+    /// Decodes percent escapes such as `%41`; nil if one is invalid. With `isQuery`, `+` becomes a space.
     static func decode(_ text: String, isQuery: Bool = false) -> String? {
         do throws(Flaw) {
             return try decoded(isQuery ? text.replacing("+", with: " ") : text)
@@ -131,6 +131,7 @@ package struct URLReference: Sendable, Hashable {
         }
     }
 
+    /// Decodes percent escapes. In a host name, only non-ASCII bytes and `%` itself may be escaped.
     private static func decoded(_ text: String, isHost: Bool = false) throws(Flaw) -> String {
         guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
         var out: [UInt8] = []
