@@ -16,7 +16,7 @@ package struct ProgramBuild: Hashable, Sendable {
     #endif
 
     package let commit: String
-    /// The time of the commit in seconds since 1970, so that equal sources give equal programs.
+    /// The time of the commit in seconds since 1970. It stands in for a build time, so that builds are reproducible.
     package let seconds: Double
     package let treeState: TreeState
 
@@ -35,7 +35,7 @@ package struct ProgramBuild: Hashable, Sendable {
         self.init(commit: words[0], seconds: UInt32(words[1]).map { Double($0) }, treeState: words[2])
     }
 
-    /// Parses the labels of `kubernetes_build_info`; nil if they name no commit, as those of earlier programs.
+    /// Parses the labels of `kubernetes_build_info`; nil if they name no commit, as with earlier releases.
     package init?(metricLabels labels: [String: String]) {
         self.init(
             commit: labels["git_commit"] ?? "", seconds: labels["build_date"].flatMap { Timestamp.parse($0) },
@@ -48,7 +48,8 @@ package struct ProgramBuild: Hashable, Sendable {
     /// The commit and its time, formatted for display.
     package var summary: String { "commit \(shortCommit), \(Timestamp.text(seconds))" }
 
-    /// Follows the version in the name of a package. The time comes first, so dpkg sorts a later commit higher.
+    /// The suffix after the version in a package's name. The time comes first, so that dpkg sorts a later commit
+    /// higher.
     package var packageSuffix: String { "+\(Timestamp.text(seconds).filter(\.isNumber)).\(shortCommit)" }
 
     /// The labels of `kubernetes_build_info`. An unknown build has the placeholders that Kubernetes uses.

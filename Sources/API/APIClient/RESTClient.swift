@@ -56,7 +56,7 @@ package final class RESTClient: ObjectClient {
         endpoints.withLock { $0 = (parsed, 0) }
     }
 
-    /// Counts requests from now on.
+    /// Records request metrics in this registry from now on.
     package func count(in registry: MetricsRegistry) { metrics.withLock { $0 = RESTClientMetrics(registry) } }
 
     package func shutdown() async { await http.shutdown() }
@@ -85,6 +85,8 @@ package final class RESTClient: ObjectClient {
         }
     }
 
+    /// Tries the servers in turn, beginning with the one that answered last. A request other than GET goes to the next
+    /// server only if it is known to be safe to repeat.
     private func attempt<T>(
         _ method: String, status: (T) -> Int, _ call: (HTTPEndpoint) async throws(HTTPClientError) -> T
     ) async throws(StatusError) -> T {
@@ -198,6 +200,7 @@ extension RESTClient {
         return WatchStream { try await lines.next() }
     }
 
+    /// Reads the body of a watch that was refused, and returns it as an error.
     private static func refusal(_ stream: HTTPClientStream) async -> StatusError {
         var body = ByteBuffer()
         do {

@@ -6,7 +6,7 @@ import NIOCore
 import NetHTTP
 import Synchronization
 
-/// Splits and decodes the lines of a watch. One reader.
+/// Splits a watch response into lines and decodes them. Only one task may read from it.
 final class WatchLines: Sendable {
     static let lineBytesMax = 16 << 20
 

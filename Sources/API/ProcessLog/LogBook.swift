@@ -26,7 +26,7 @@ package final class LogBook: Sendable {
         var lines: [LogLine] = []
         /// The array index of the oldest retained line.
         var head = 0
-        /// The number of the line at `head`; numbers are never used again.
+        /// The sequence number of the line at `head`. Every line has its own number, which is never reused.
         var first: UInt64 = 0
         var bytes = 0
     }
@@ -51,7 +51,8 @@ package final class LogBook: Sendable {
         }
     }
 
-    /// The lines of a component and of the process as a whole, starting at a line number. Pass `next` to the next call.
+    /// Returns the lines of a component, and those of the process as a whole, from this sequence number on. Pass `next`
+    /// to the following call to get only new lines.
     package func lines(of component: String, from number: UInt64 = 0) -> (lines: [LogLine], next: UInt64) {
         state.withLock { state in
             let next = state.first + UInt64(state.lines.count - state.head)

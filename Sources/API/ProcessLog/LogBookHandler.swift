@@ -1,5 +1,6 @@
-// A log handler that copies log lines into the `LogBook`, in addition to the handler for standard error. The metadata
-// key `component` names the part of the process.
+// A log handler that copies log lines into the `LogBook`, the in-memory buffer from which `kubectl logs` reads the logs
+// of Tern's components. It runs beside the handler for standard error. The metadata key `component` says which
+// component wrote a line.
 import API
 import Logging
 
@@ -33,7 +34,7 @@ package struct LogBookHandler: LogHandler {
 }
 
 extension Logger {
-    /// A logger for a part of this process.
+    /// Returns a logger whose lines belong to this component.
     package func part(_ component: String) -> Logger {
         var logger = self
         logger[metadataKey: LogBookHandler.component] = "\(component)"

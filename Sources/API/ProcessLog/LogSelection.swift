@@ -39,9 +39,11 @@ package struct LogSelection: Hashable, Sendable {
         return value
     }
 
+    /// Whether `limitBytes` has been reached.
     package var isComplete: Bool { bytesLeft == 0 }
 
-    /// The text of these lines. `tailLines` counts for the first call only, `limitBytes` for all together.
+    /// Selects and formats lines for the response. `tailLines` applies only to the first call, and `limitBytes` to all
+    /// calls together.
     package mutating func text(of lines: [LogLine]) -> String {
         var wanted = lines[...]
         if let since { wanted = wanted.drop { $0.time < since } }

@@ -104,7 +104,8 @@ package struct ManagedFields: Sendable, Hashable {
     package static let updatersMax = 10
     private static let oldUpdaters = "ancient-changes"
 
-    /// The entries with at most `updatersMax` updates among them: the oldest updates of an API version are merged.
+    /// The entries with at most `updatersMax` of operation `Update`. To get there, the oldest `Update` entries of each
+    /// API version are merged into one entry named `ancient-changes`, as upstream does.
     var withFewUpdaters: ManagedFields {
         let updaters = managers.filter { $0.operation == "Update" }.sorted {
             ($0.time ?? "", $0.name, $0.subresource) < ($1.time ?? "", $1.name, $1.subresource)

@@ -16,7 +16,7 @@ package struct ServerSideApply: Sendable {
     package struct Call: Sendable {
         package var manager: String
         package var subresource: String
-        /// Whether `status` belongs to a subresource.
+        /// Whether the kind has a `status` subresource. If so, a write to the main resource owns nothing in `status`.
         package var hasStatus: Bool
         package var now: String
 
@@ -28,7 +28,7 @@ package struct ServerSideApply: Sendable {
         }
     }
 
-    /// An object with its owners.
+    /// The resulting object and its `managedFields`.
     package struct Result: Sendable {
         package var object: JSON
         package var managers: ManagedFields
@@ -70,7 +70,9 @@ package struct ServerSideApply: Sendable {
         throw Status.badRequest("invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: \(list)")
     }
 
-    /// The object after an apply. If `live` is nil, the apply creates the object.
+    /// Returns the object after an apply. If `live` is nil, the apply creates the object. Otherwise it merges the
+    /// configuration, checks the changed fields for conflicts, and removes the fields that this manager set before but
+    /// now omits, unless another manager owns them too.
     package func apply(
         _ config: JSON, to live: JSON?, _ managers: ManagedFields, _ call: Call, force: Bool
     ) throws(StatusError) -> Result {
@@ -104,7 +106,8 @@ package struct ServerSideApply: Sendable {
 
     private static let lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
-    /// Whether all conflicts concern fields that kubectl set earlier with client-side apply. It may take those over.
+    /// Whether this is kubectl moving from client-side to server-side apply: all conflicting fields are in its
+    /// last-applied annotation. It may take those over without `force`.
     private func isMigration(of live: JSON, _ call: Call, _ conflicts: [FieldSet]) -> Bool {
         guard call.manager == "kubectl", let text = live.annotations[Self.lastApplied] else { return false }
         do {
@@ -136,7 +139,8 @@ package struct ServerSideApply: Sendable {
             details: Status.details(group: "", kind: "", causes: causes))
     }
 
-    /// The owners after an ordinary write: its manager owns the fields that it changed; removed fields have no owner.
+    /// Returns `managedFields` after a write that is not an apply. Its manager owns the fields that it changed, and
+    /// removed fields have no owner.
     package func updated(_ managers: ManagedFields, from old: JSON?, to new: JSON, _ call: Call) -> ManagedFields {
         let difference = fields.difference(old ?? .object([:]), new, type, nil)
         let changed = owned(difference.added.union(difference.modified), call)

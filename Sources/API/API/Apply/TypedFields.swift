@@ -10,14 +10,17 @@ struct TypedFields {
         case whole
         case structure(Members)
         case map(FieldType)
+        /// A list of scalars with `listType: set`.
         case set
+        /// A list with `listType: map`: the type of its elements and the names of their key fields.
         case keyed(FieldType, [String])
     }
 
     /// The members of a structure.
     private enum Members {
         case definition(TypeSchema)
-        /// `metadata`: the type of a resource's metadata.
+        /// The schema of a custom resource. `metadata` is the ObjectMeta type if the struct is a resource, and
+        /// otherwise nil.
         case schema(StructuralSchema, metadata: FieldType?)
 
         /// The type and schema of a member; nil if there is no such member.
@@ -32,6 +35,7 @@ struct TypedFields {
             }
         }
 
+        /// The name of the struct's Go type; empty for a custom resource.
         var owner: String {
             if case .definition(let schema) = self { schema.goName } else { "" }
         }
@@ -81,7 +85,8 @@ struct TypedFields {
         return schema.type == "object" || schema.isOpen ? .map(.open) : .whole
     }
 
-    /// The step to an element of a keyed list; keys that are left out have their default.
+    /// Returns the `k:{...}` path step for an element of a keyed list. A key field that the element omits gets its
+    /// default.
     private func step(_ item: JSON, _ element: FieldType, _ keys: [String]) -> String {
         func filling(_ key: String) -> JSON? {
             switch element {
@@ -213,16 +218,19 @@ extension TypedFields {
         return found
     }
 
+    /// One child of a value: a struct's field, a map's entry or a list's element, with its FieldsV1 path step.
     private struct Part {
         var step: String
         var value: JSON
         var type: FieldType
         var field: FieldSchema?
+        /// False for a field of a struct, true for a map entry or list element.
         var isElement = true
         /// The name of the type that this field belongs to.
         var owner = ""
 
-        /// The value that upstream's types have for an absent field: such a field itself is never added or removed.
+        /// The empty value that stands in for this field when it is absent, if upstream's Go type always has the field
+        /// (see `AlwaysThere`). Such a field is never reported as added or removed itself.
         var zero: JSON? {
             guard let field, AlwaysThere.contains(field.name, of: owner) else { return nil }
             if case .array = value { return [] }

@@ -47,12 +47,14 @@ package struct ObjectReference: Sendable, Hashable {
 /// Counts recent events and decides whether to create an Event or update one. Time and serial numbers are arguments.
 package struct EventCounter: Sendable {
     package static let factsMax = 4096
+    /// The properties by which a repeated event is recognized.
     private struct Fact: Hashable {
         var about: ObjectReference
         var reason: String
         var message: String
         var component: String
     }
+    /// The Event object of a repeated event: its name, its count, and its first and last time in milliseconds.
     private struct Count {
         var name: String
         var count: Int64
@@ -102,7 +104,7 @@ package struct EventCounter: Sendable {
         return .count(namespace: namespace, name: known.name, patch, otherwise: event)
     }
 
-    /// Drops the older half.
+    /// Forgets the half of the events that occurred least recently.
     private mutating func forgetOld(_ now: Int64) {
         let times = counts.values.map(\.last).sorted()
         let middle = times[times.count / 2]
@@ -113,6 +115,7 @@ package struct EventCounter: Sendable {
 /// Writes events in the background, each through the client that was passed with it. Events about one object stay in
 /// order.
 package final class EventRecorder: Sendable {
+    /// A queue of writes with its own task. All events about one object use the same queue.
     private typealias Lane = AsyncStream<(EventCounter.Write, any ObjectClient)>
 
     /// The number of concurrent writes. A single writer would fall behind the scheduler, whose bindings are committed

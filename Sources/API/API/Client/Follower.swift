@@ -50,7 +50,7 @@ package struct Follower<Item: Sendable>: Sendable {
         self.tell = tell
     }
 
-    /// Follows until the task is cancelled.
+    /// Lists and watches until the task is cancelled.
     package func run() async {
         var backoff = FollowerBackoff()
         // The revision up to which all changes were delivered; empty if a list is needed first.
@@ -104,7 +104,8 @@ package struct FollowerBackoff: Sendable {
 
     package init() {}
 
-    /// Returns the next delay. It doubles after each watch that ended within a second, and is reset after a longer one.
+    /// Returns the next delay. `held` is how long the last attempt lasted. The delay doubles if that was less than a
+    /// second, and is reset otherwise.
     package mutating func seconds(after held: Duration) -> Double {
         seconds = held >= .seconds(1) ? Self.secondsMin : min(seconds * 2, Self.secondsMax)
         return seconds

@@ -111,17 +111,17 @@ package final class Informer<Value: Sendable>: Sendable {
     }
     /// The revision that the local copy shows.
     package var resourceVersion: String { state.withLock { $0.resourceVersion } }
-    /// How often it had to list again after the first list; for metrics and tests.
+    /// The number of relists after the first list; for metrics and tests.
     package var relists: Int { state.withLock { max(0, $0.lists - 1) } }
 
-    /// The key of an object.
+    /// The key of an object: `namespace/name`, or `name` if it is cluster-scoped.
     package static func key(of object: JSON) -> String {
         object.namespace.isEmpty ? object.name : "\(object.namespace)/\(object.name)"
     }
 }
 
 extension Informer where Value == JSON {
-    /// Keeps whole trees: for tests and small collections only.
+    /// Creates an informer that keeps whole JSON trees. Use it only for tests and small collections.
     package convenience init(_ client: any ObjectClient, _ scope: InformerScope) {
         self.init(client, scope) { $0 }
     }
@@ -175,7 +175,7 @@ extension Informer {
         }
     }
 
-    /// Makes a change visible, then delivers it.
+    /// Changes the local copy, then calls the handlers with the changes.
     private func commit(_ change: (inout InformerState<Value>) -> [InformerChange<Value>]) {
         handlers.withLock { handlers in
             let changes = state.withLock { change(&$0) }

@@ -17,7 +17,7 @@ package struct LeaderLease: Sendable {
         self.now = now
     }
 
-    /// The lease after a renewal. Pure.
+    /// Returns the Lease as it is after a renewal by `holder`. If `lease` is nil, a new one is built.
     package static func renewed(_ lease: JSON?, name: String, holder: String, now: Int64) -> JSON {
         let time = JSON.string(Timestamp.microseconds(now))
         var lease =

@@ -2,7 +2,7 @@
 // last writes when leadership moves. A control loop that acted on such a stale copy would repeat those writes: a job
 // would get pods twice, or count one twice.
 
-/// An informer of any value type.
+/// An informer's cache, whatever its value type.
 package protocol LocalCopy: Sendable {
     /// The revision that the copy shows.
     var resourceVersion: String { get }

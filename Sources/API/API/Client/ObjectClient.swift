@@ -40,7 +40,7 @@ package struct ListOptions: Sendable, Hashable {
     }
 }
 
-/// A change of an object; a bookmark's object carries only its resourceVersion.
+/// A watch event. A bookmark has no object, only a resourceVersion.
 package enum WatchEvent: Sendable {
     case added(JSON)
     case modified(JSON)
@@ -103,15 +103,16 @@ package protocol ObjectClient: Sendable {
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError)
         -> ObjectList
-    /// Events after `options.resourceVersion`, which must be given, with bookmarks.
+    /// Watches the changes after `options.resourceVersion`, which must be set. The stream includes bookmarks.
     func watch(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError)
         -> WatchStream
-    /// Requests a bookmark on each watch of this client and its siblings, and returns the current revision. The
-    /// bookmark follows all changes up to that revision.
+    /// Requests a bookmark on each watch of this process, and returns the current revision. The bookmark arrives after
+    /// all changes up to that revision.
     func requestBookmarks() async throws(StatusError) -> String
-    /// Creates an object, or posts to a subresource of `name` (binding, eviction, token) and returns what that answers.
+    /// Creates an object, or posts to a subresource of `name` (binding, eviction, token). Returns the server's
+    /// response.
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON
@@ -141,8 +142,8 @@ extension ObjectClient {
         return try await get(resource, namespace: namespace, name: name)
     }
 
-    /// The default for HTTP, which has no request for bookmarks: the server sends them periodically. It only returns
-    /// the current revision.
+    /// The default for HTTP clients. It only returns the current revision, because the API has no request for
+    /// bookmarks; the server sends them periodically.
     package func requestBookmarks() async throws(StatusError) -> String {
         try await list(.namespaces, namespace: nil, ListOptions(limit: 1)).resourceVersion
     }

@@ -1,12 +1,12 @@
 // Converts between the timestamps in objects and whole milliseconds since 1970, which control loops use.
 
 extension Timestamp {
-    /// `2006-01-02T15:04:05Z`, from milliseconds.
+    /// Formats milliseconds since 1970 with a precision of seconds: `2006-01-02T15:04:05Z`.
     package static func seconds(_ milliseconds: Int64) -> String {
         text((Double(milliseconds) / 1000).rounded(.down))
     }
 
-    /// `2006-01-02T15:04:05.000000Z`, from milliseconds.
+    /// Formats milliseconds since 1970 as a MicroTime: `2006-01-02T15:04:05.000000Z`.
     package static func microseconds(_ milliseconds: Int64) -> String { microText(Double(milliseconds) / 1000) }
 
     /// Parses a timestamp into milliseconds since 1970; nil if it is invalid.

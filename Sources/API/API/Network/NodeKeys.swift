@@ -12,7 +12,7 @@ package struct NodeKeys: Hashable, Sendable {
     package var trusted: [String] = []
     /// The fingerprints of the CAs that signed the node's own certificates.
     package var issuers: [String] = []
-    /// The ID of the key that signs the tokens of its pods.
+    /// The ID of the key that signed the service account tokens of the node's pods.
     package var tokens = ""
 
     package init(trusted: [String] = [], issuers: [String] = [], tokens: String = "") {

@@ -1,7 +1,7 @@
 // Tracks on a node which addresses its pods have, from the moment they get them, and which pods a NetworkPolicy
 // selects. This lets the node enforce policies for pods that start while no master is reachable. Pure.
 
-/// A pod with a network of its own, as its node knows it.
+/// A pod that does not use the host's network, as its node knows it.
 package struct NetworkedPod: Sendable, Hashable {
     /// The identifier that masters and nodes both use for the pod.
     package let id: String
@@ -51,7 +51,7 @@ package struct PodIsolation: Sendable, Hashable {
     }
 }
 
-/// The pods of one node that have a network, and the rules for their present addresses.
+/// The pods of one node that have their own network, and the firewall rules for their current addresses.
 package struct NodeFirewall: Sendable {
     private var pods: [String: NetworkedPod] = [:]
     /// Whether `pods` contains every pod that runs on the node.
@@ -76,7 +76,9 @@ package struct NodeFirewall: Sendable {
         pods[pod.id] = pod
     }
 
-    /// The masters' rules, applied to the pods' current addresses. `policies` is nil until the policies are known.
+    /// Returns the rules to enforce, by the pods' current addresses. They are the masters' rules, plus "deny all" for
+    /// each direction that a policy in `first` isolates while the masters have sent no rule for it. `policies` is nil
+    /// until the NetworkPolicies are known.
     package mutating func rules(_ masters: PodFirewall, _ policies: Set<PodIsolation>?) -> PodFirewall {
         var firewall = masters
         firewall.named = nil

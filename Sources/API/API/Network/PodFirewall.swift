@@ -22,7 +22,7 @@ package struct PodFirewall: Sendable, Hashable {
         }
     }
 
-    /// A connection is allowed when its other end is in `peers`, not in `except`, and its port is in `ports`.
+    /// Allows a connection whose other end is in `peers` and not in `except`, and whose port is in `ports`.
     package struct Rule: Sendable, Hashable {
         /// The allowed addresses and CIDR ranges, in order; nil for every address.
         package var peers: [String]?
@@ -49,15 +49,16 @@ package struct PodFirewall: Sendable, Hashable {
     }
 
     package var rules: [Rule] = []
-    /// The pods by the addresses that the masters know. Nodes of earlier releases use only this.
+    /// The pods' rules by IP address, as far as the masters know the addresses. Nodes of earlier releases use only
+    /// this.
     package var pods: [String: Pod] = [:]
-    /// The pods by `NetworkedPod.id`, including those whose address the masters do not know yet: the node assigns it
-    /// and so knows it first. Nil if a master of an earlier release wrote the ConfigMap.
+    /// The pods' rules by `NetworkedPod.id`. This includes pods whose address the masters do not know yet, because the
+    /// node assigns it. Nil if a master of an earlier release wrote the ConfigMap.
     package var named: [String: Pod]?
 
     package init() {}
 
-    /// The name of a node's ConfigMap. Long node names are shortened, since both names have the same maximal length.
+    /// The name of a node's ConfigMap. If the result would exceed 253 bytes, only the end of the node's name is used.
     package static func name(of node: String) -> String {
         let start = "network-policy."
         let rest = node.utf8.count + start.utf8.count <= 253 ? node : String(node.suffix(200))

@@ -26,16 +26,17 @@ package struct PodRange: Sendable, Hashable {
     package static func usualPrefix(_ family: IPFamily) -> Int { family == .v4 ? 24 : 64 }
 
     package var family: IPFamily { range.family }
+    /// The number of node subnets in the range.
     package var count: UInt32 { 1 << UInt32(nodePrefix - range.prefix) }
     private var partShift: UInt128 { UInt128(family.bits - nodePrefix) }
 
-    /// The node range with this index.
+    /// The CIDR of the node subnet with this index.
     package func text(_ index: UInt32) -> String {
         let number = range.address.number + UInt128(index) << partShift
         return "\(IPAddress(family, number: number)?.description ?? "")/\(nodePrefix)"
     }
 
-    /// The indexes of the node ranges that the CIDR `text` overlaps; nil if it lies outside this range.
+    /// The indexes of the node subnets that the CIDR `text` overlaps; nil if it lies outside this range.
     package func indexes(of text: String) -> ClosedRange<UInt32>? {
         guard let other = CIDR(text), other.overlaps(range) else { return nil }
         let base = range.address.number

@@ -42,19 +42,20 @@ struct JSONPatchBudget {
         }
     }
 
-    /// Checks the depth for a value of the patch that is placed below `level` keys.
+    /// Checks the depth limit for inserting `value` at a path with `level` keys.
     mutating func place(_ value: JSON, at level: Int, in tree: JSON) throws(StatusError) {
         let bound = level + value.depth
         try raise(tree) { _ in bound }
     }
 
-    /// Checks the depth for a part of the tree that is moved or copied.
+    /// Checks the depth limit for moving or copying a value from a path with `from` keys to one with `level` keys.
     mutating func move(from: Int, to level: Int, in tree: JSON) throws(StatusError) {
         try raise(tree) { $0 - from + level }
     }
 
-    /// `bound` computes an upper limit of the new depth from the old one. After many moves the limit may be above the
-    /// real depth: then the whole tree is measured again.
+    /// Updates `depth` for one operation, and throws if the tree gets too deep. `bound` computes an upper bound of the
+    /// new depth from the old one. After many moves that bound may be far too high, so the tree is measured again
+    /// before the patch is refused.
     private mutating func raise(_ tree: JSON, _ bound: (Int) -> Int) throws(StatusError) {
         var next = bound(depth)
         if next > JSON.depthMax {

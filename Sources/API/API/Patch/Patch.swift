@@ -148,7 +148,7 @@ extension JSON {
         return here
     }
 
-    /// An index below `limit`; negative ones count from the end, as upstream's library allows.
+    /// Parses an array index below `limit`. A negative index counts from the end, as upstream's library allows.
     private static func index(_ key: String, limit: Int) -> Int? {
         guard let number = Int(key) else { return nil }
         let index = number < 0 ? number &+ limit : number
@@ -163,6 +163,7 @@ extension JSON {
         switch self {
         case .object(var object):
             guard object[first] != nil else { return false }
+            // Clearing `self` leaves a single reference to the storage, so that the change copies nothing.
             self = .null
             defer { self = .object(object) }
             return object.modify(first) { $0.reach(path.dropFirst(), change) }

@@ -44,6 +44,7 @@ struct StrategicMerge {
         return .object(result.object)
     }
 
+    /// Applies `$retainKeys`: returns `target` with only the keys that the directive lists.
     private func retained(_ patch: JSONObject, _ target: JSONObject) throws(StatusError) -> JSONObject {
         guard let retain = patch["$retainKeys"] else { return target }
         guard let keys = retain.array?.compactMap(\.string) else {
@@ -93,7 +94,8 @@ struct StrategicMerge {
         }
     }
 
-    /// The definition of a field's value, of a list's elements, of a map's values.
+    /// The type definition of a field's value or, for a list or map, of its elements. Nil for scalars and unknown
+    /// fields.
     private func schema(of field: FieldSchema?) -> TypeSchema? {
         var type = field?.type
         while true {
@@ -131,6 +133,8 @@ extension StrategicMerge {
         return ordered(merged, by: order ?? .array(patch), key: nil, serverOrder: old)
     }
 
+    /// Merges a list of objects by its merge key. `$patch: replace` replaces the whole list. Otherwise the elements
+    /// with `$patch: delete` are removed, the others are merged or appended, and the result is ordered.
     private func mergeObjects(
         _ patch: [JSON], into old: [JSON], _ field: FieldSchema, _ key: String, _ order: JSON?
     ) throws(StatusError) -> [JSON] {
@@ -187,8 +191,8 @@ extension StrategicMerge {
         return interleaved(placed.compactMap { $0 }, rest, ValuePlaces(serverOrder.map(name)), name)
     }
 
-    /// Merges two lists, each in its own order: an element of `rest` goes before the first placed element that the
-    /// server had after it.
+    /// Interleaves two lists and keeps the order within each. An element of `rest` goes before the first element of
+    /// `placed` that followed it in the server's list.
     private func interleaved(_ placed: [JSON], _ rest: [JSON], _ server: ValuePlaces, _ name: (JSON) -> JSON) -> [JSON]
     {
         var result: [JSON] = []

@@ -1,8 +1,11 @@
-// The convention between the controller that attaches volumes of CSI drivers and the kubelets that mount them. Both
-// write into the status of the Node: the controller which volumes are attached, the kubelet which volumes it uses. The
-// kubelet mounts a volume only after it has added it to `volumesInUse` and then found it in `volumesAttached`. The
-// controller removes a volume from `volumesAttached` only by a write that fails when the Node has changed. So no volume
-// is detached while a pod has it mounted. The names are those of Kubernetes: drivers and tools compute them too.
+// The protocol between the controller that attaches CSI volumes and the kubelets that mount them. Both write the Node's
+// status: the controller writes `volumesAttached`, and the kubelet `volumesInUse`.
+//
+// The kubelet mounts a volume only after it has added it to `volumesInUse` and then found it in `volumesAttached`. The
+// controller removes a volume from `volumesAttached` only with a write that fails if the Node has changed. So no volume
+// is detached while a pod has it mounted.
+//
+// Names are computed as in Kubernetes, because drivers and tools compute them too.
 
 package enum AttachedVolume {
     package static let attachments = GroupVersionResource("storage.k8s.io", "v1", "volumeattachments")

@@ -5,7 +5,7 @@ package enum ComponentPod {
     package static let namespace = "kube-system"
     package static let mirror = "kubernetes.io/config.mirror"
     package static let source = "kubernetes.io/config.source"
-    /// The source of these pods; for static pods it is `file` or `http`.
+    /// The value of the `source` annotation on these pods. Static pods have `file` or `http` there.
     package static let program = "tern"
     package static let label = "tier"
     package static let masterTier = "control-plane"

@@ -11,7 +11,7 @@ package enum LocalStorage {
 
     /// The annotation of a claim that names the node which the scheduler chose for its first pod.
     package static let selectedNode = "volume.kubernetes.io/selected-node"
-    /// The annotation of a volume that names the Node which has the directory.
+    /// The annotation of a PersistentVolume that names the Node with its directory.
     package static let node = "tern.local/node"
     /// The annotation that marks a volume whose name has been added to the Node's removal list.
     package static let isRemovalAsked = "tern.local/removal-asked"

@@ -2,8 +2,9 @@
 // kubelet would reject pods after they were bound. The rule is upstream's (component-helpers/resource). Pure.
 
 package enum PodResources {
-    /// The sum over the containers and sidecars or, if greater, the need of one init container plus the sidecars that
-    /// start before it. `list` is `requests` or `limits`.
+    /// The containers' total for `list`, which is `requests` or `limits`. For each resource it is the greater of two
+    /// amounts: the sum over containers and sidecars, and the largest init container plus the sidecars that start
+    /// before it.
     package static func ofContainers(_ spec: JSON, _ list: String) -> ResourceAmounts {
         var total = ResourceAmounts()
         for container in spec["containers"]?.elements ?? [] { total.add(ResourceAmounts(container["resources", list])) }
@@ -24,8 +25,8 @@ package enum PodResources {
         return total
     }
 
-    /// The request of the pod as a whole: the sum of its containers, unless the pod states its own amount, with
-    /// the overhead of its runtime class.
+    /// The pod's effective `requests` or `limits`: the pod-level amount where one is set, otherwise the containers'
+    /// total. With `withOverhead`, the overhead of the RuntimeClass is added.
     package static func demand(_ spec: JSON, _ list: String, withOverhead: Bool = true) -> ResourceAmounts {
         var total = ofContainers(spec, list)
         for member in spec["resources", list]?.object ?? [:] where isPodLevel(member.key) {
@@ -42,7 +43,7 @@ package enum PodResources {
     }
 
     /// The resources that the pod occupies on its node. During a resize this is the maximum of the requested, the
-    /// allocated and the actual amounts. A request that the node can never grant does not count.
+    /// allocated and the actual amounts. The requested amount does not count if the resize is infeasible.
     package static func held(_ pod: JSON) -> ResourceAmounts {
         let asked = demand(pod["spec"] ?? .null, "requests")
         let (promised, inPlace) = (pod["status", "allocatedResources"], pod["status", "resources", "requests"])

@@ -31,7 +31,7 @@ package enum QualityOfService: String, Sendable {
         return ["containers", "initContainers"].flatMap { spec?[$0]?.elements ?? [] }.map { $0["resources"] }
     }
 
-    /// CPU and memory, where they are above 0.
+    /// The CPU and memory amounts of a list, each only if it is above 0.
     private static func positive(_ list: JSON?) -> ResourceAmounts {
         var amounts = ResourceAmounts()
         if let cpu = Quantity(list?["cpu"]), cpu > .zero { amounts.cpu = cpu }

@@ -7,7 +7,7 @@ package struct ResourceAmounts: Sendable, Hashable {
     package var memory: Quantity?
     /// `ephemeral-storage`.
     package var storage: Quantity?
-    /// Everything else by name: huge pages, devices.
+    /// All other resources by name, such as huge pages and extended resources.
     package private(set) var others: [String: Quantity] = [:]
 
     package init() {}

@@ -1,7 +1,8 @@
 // A tokenizer for the JSON that `JSON.write` produces: no white space, and characters beyond the BMP unescaped. It
-// allocates only for non-integer numbers. Any other input, valid or not, throws `UnusualText`. It must never read
-// outside its buffer. Zero bytes follow the input, no token contains a zero, and the reader never passes a byte that it
-// has not matched, so each loop stops at the end without a bounds check.
+// allocates only for non-integer numbers. Any other input, valid or not, throws `UnusualText`.
+//
+// It must never read outside its buffer, yet its loops have no bounds checks. They are safe because zero bytes follow
+// the input, no token contains a zero, and the reader advances only over bytes that it has matched.
 
 /// The input needs the full parser, which either accepts it or reports the error.
 struct UnusualText: Error {}
@@ -12,6 +13,7 @@ struct CompactText {
     /// The maximum nesting depth; deeper input throws.
     static let depthMax = 64
 
+    /// The next byte to read.
     private(set) var at: UnsafePointer<UInt8>
     private let end: UnsafePointer<UInt8>
 
@@ -159,14 +161,15 @@ extension CompactText {
         }
     }
 
-    /// Steps to the next quote, backslash, control character or byte beyond ASCII.
+    /// Advances to the next quote, backslash, control character or non-ASCII byte. It examines 8 bytes at a time.
     @inline(__always)
     private mutating func skipPlain() {
         let ones: UInt64 = 0x0101_0101_0101_0101
         var place = at
         while true {
             let word = UInt64(littleEndian: UnsafeRawPointer(place).loadUnaligned(as: UInt64.self))
-            // A subtraction sets the top bit of a byte that is too small. Its borrow disturbs only later bytes.
+            // XOR turns a searched byte into 0, and subtracting 1 then sets its top bit. Subtracting 0x20 does the same
+            // for control characters. A borrow can affect only later bytes, so the first hit is exact.
             let quotes = (word ^ (ones &* 0x22)) &- ones
             let backslashes = (word ^ (ones &* 0x5C)) &- ones
             let stops = (word | quotes | backslashes | (word &- ones &* 0x20)) & (ones &* 0x80)

@@ -7,7 +7,8 @@
 extension SchemaTable {
     package static let protobufMagic: [UInt8] = [0x6B, 0x38, 0x73, 0]
 
-    /// Decodes an envelope; the tree carries apiVersion and kind from it. Run `check` on the result as for JSON.
+    /// Decodes a body with its envelope, which supplies the tree's apiVersion and kind. Call `check` on the result, as
+    /// for a JSON body.
     package func decodeProtobuf(_ bytes: [UInt8]) throws(ProtobufError) -> JSON {
         guard bytes.starts(with: Self.protobufMagic) else {
             throw ProtobufError(
@@ -129,6 +130,7 @@ struct ProtobufDecoder {
         return entry
     }
 
+    /// The value of a map entry whose value field is missing.
     private static func absent(_ type: FieldType) -> JSON {
         switch type {
         case .string, .bytes: ""
@@ -193,7 +195,7 @@ extension ProtobufDecoder {
         return text
     }
 
-    /// A string field of a small message.
+    /// Reads the string field with this number from a message; nil if it is absent.
     private func text(in message: ProtobufReader, number: UInt32) throws(ProtobufError) -> String? {
         var reader = message
         var found: String?
@@ -215,7 +217,7 @@ extension ProtobufDecoder {
         return isString ? .string(try text(in: message, number: 3) ?? "") : .int(Int64(number))
     }
 
-    /// An empty message means that there is no time.
+    /// Reads a Time or MicroTime. An empty message becomes null.
     private func time(_ bytes: ArraySlice<UInt8>, isMicro: Bool) throws(ProtobufError) -> JSON {
         if bytes.isEmpty { return .null }
         var reader = ProtobufReader(bytes)
@@ -253,7 +255,7 @@ extension ProtobufDecoder {
         return value ?? (other == .flag ? .bool(flag) : .array(list))
     }
 
-    /// RawExtension and FieldsV1: JSON bytes in field 1.
+    /// Reads a RawExtension or FieldsV1, whose field 1 holds JSON text.
     private func raw(_ message: ProtobufReader) throws(ProtobufError) -> JSON {
         var reader = message
         while try reader.next() {

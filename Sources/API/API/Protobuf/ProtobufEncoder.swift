@@ -26,7 +26,7 @@ extension SchemaTable {
         return Self.protobufMagic + envelope.bytes
     }
 
-    /// The message of a definition, without an envelope.
+    /// Encodes an object as a message of this type, without an envelope.
     package func encodeProtobuf(_ object: JSONObject, as schema: TypeSchema) throws(ProtobufError) -> [UInt8] {
         try ProtobufEncoder(table: self).message(object, schema)
     }
@@ -39,7 +39,7 @@ extension SchemaTable {
         return try ProtobufEncoder(table: self).message(object.object ?? [:], schema)
     }
 
-    /// `PartialObjectMetadata` and its list, which no definition describes; nil for other kinds.
+    /// Encodes `PartialObjectMetadata` and its list, which have no definition in the table. Nil for other kinds.
     private func metadata(_ object: JSON, _ kind: GroupVersionKind) throws(ProtobufError) -> [UInt8]? {
         guard kind.group == "meta.k8s.io" else { return nil }
         switch kind.kind {
@@ -56,6 +56,7 @@ extension SchemaTable {
         }
     }
 
+    /// Encodes the object's `metadata` as field `number`, with the meta/v1 type `name`.
     private func part(_ object: JSON, _ name: String, _ number: UInt32) throws(ProtobufError) -> [UInt8] {
         var writer = ProtobufWriter()
         if let schema = type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(name)") {
@@ -86,7 +87,8 @@ struct ProtobufEncoder {
         return try fields(present[...], of: object, schema, level: 0)
     }
 
-    /// `level`: the number of embedded messages around these fields.
+    /// Encodes the members in `present`. `level` is the number of embedded messages around them: consecutive members
+    /// whose `protoPath` continues beyond that level are wrapped in one embedded message.
     private func fields(
         _ present: ArraySlice<Present>, of object: JSONObject, _ schema: TypeSchema, level: Int
     ) throws(ProtobufError) -> [UInt8] {
@@ -167,7 +169,7 @@ struct ProtobufEncoder {
         writer.field(number, bytes: entry.bytes)
     }
 
-    /// The bytes of values that are small messages, or bytes themselves.
+    /// Encodes the contents of a length-delimited value: bytes, Quantity, IntOrString, a time, or raw JSON.
     private func small(_ value: JSON, _ type: FieldType) throws(ProtobufError) -> [UInt8] {
         var writer = ProtobufWriter(capacity: 24)
         switch (type, value) {

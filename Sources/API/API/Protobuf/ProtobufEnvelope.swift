@@ -32,12 +32,12 @@ package struct ProtobufEnvelope {
     }
 }
 
-// Writing: `head`, the message as field `bodyField`, `tail`.
+// An envelope is written in three parts: `head`, then the message as field `bodyField`, then `tail`.
 extension ProtobufEnvelope {
     package static let bodyField: UInt32 = 2
     /// The maximum size of `bodyHead`.
     package static let bodyHeadBytesMax = 11
-    /// Content encoding and content type, both empty.
+    /// The encoded fields `contentEncoding` and `contentType`, both empty.
     package static let tail: [UInt8] = [0x1A, 0, 0x22, 0]
 
     /// The bytes that precede the field that holds the message.
@@ -51,7 +51,7 @@ extension ProtobufEnvelope {
         return Array(output.bytes)
     }
 
-    /// Tag and length of a message of this size.
+    /// The tag and length that precede a message of this size.
     package static func bodyHead(bytes: Int) -> [UInt8] {
         var output = WireBuffer(capacity: 32)
         output.varint(UInt64(bodyField) << 3 | 2)

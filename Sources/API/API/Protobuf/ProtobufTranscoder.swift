@@ -4,7 +4,7 @@
 // transcoder serves all items of a list, so that an item allocates nothing. Pure.
 import Protobuf
 
-/// Transcodes objects of one definition.
+/// Transcodes objects of one type from the schema table.
 package struct ProtobufTranscoder: ~Copyable {
     /// Keeps the memory of `layout` alive.
     private let table: SchemaTable

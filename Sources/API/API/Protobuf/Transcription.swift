@@ -1,7 +1,7 @@
-// The loop of `ProtobufTranscoder`: one pass over compact JSON that writes protobuf by the tables of `WireLayout`.
-// Fields are written as their members come; at the end of a message they are put into the order of their numbers.
-// So a byte is copied at most three times for each level around it, and `CompactText.depthMax` bounds the levels.
-// It must never write other bytes than `ProtobufEncoder` does for the same text: in doubt it throws `UnusualText`.
+// The inner loop of `ProtobufTranscoder`: one pass over compact JSON that writes protobuf, using the tables of
+// `WireLayout`. Fields are written in the order of the JSON members, and sorted by field number at the end of each
+// message. So a byte is copied at most three times per nesting level, and `CompactText.depthMax` bounds the levels. The
+// output must equal that of `ProtobufEncoder` for the same text; where it might not, `UnusualText` is thrown.
 import System
 
 struct Transcription: ~Copyable {
@@ -24,6 +24,8 @@ struct Transcription: ~Copyable {
         guard text.isAtEnd else { throw UnusualText() }
     }
 
+    /// Transcodes one object. `seen` and `written` are bit masks of field indexes: the members that occurred, and those
+    /// that produced output. If the output is out of order, a sorted copy is appended and the original removed.
     private mutating func fields(_ layout: UnsafePointer<WireLayout>, depth: Int) throws(UnusualText) {
         guard depth < CompactText.depthMax, layout.pointee.isComplete else { throw UnusualText() }
         guard try text.enter("{", "}") else { return }

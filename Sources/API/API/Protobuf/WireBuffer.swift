@@ -98,6 +98,7 @@ struct WireBuffer: ~Copyable {
         if length < 0x80 { base[start &- 1] = UInt8(truncatingIfNeeded: length) } else { closeLong(start, length) }
     }
 
+    /// Ends a field whose length needs several bytes: shifts the content to make room for them.
     private mutating func closeLong(_ start: Int, _ length: Int) {
         let more = (Int.bitWidth - length.leadingZeroBitCount - 1) / 7
         reserve(more)
@@ -112,7 +113,7 @@ struct WireBuffer: ~Copyable {
         count &+= Self.put(value, at: base + count)
     }
 
-    /// Returns the number of bytes.
+    /// Writes a varint and returns its number of bytes.
     @inline(__always)
     private static func put(_ value: UInt64, at target: UnsafeMutablePointer<UInt8>) -> Int {
         var (rest, written) = (value, 0)

@@ -1,4 +1,4 @@
-// Counts the devices of each class that a ResourceClaim can be allocated, so that quotas apply before the scheduler
+// Counts how many devices of each class a ResourceClaim may be allocated, so that quotas apply before the scheduler
 // chooses any. Pure.
 
 /// Quota usage under names such as `gpu.deviceclass.resource.k8s.io/devices`, which begin with the device class.
@@ -11,6 +11,7 @@ enum DeviceQuota {
         resource.group == "resource.k8s.io" && resource.resource == "resourceclaims"
     }
 
+    /// Whether ResourceClaims can consume the quota resource with this name.
     static func canUse(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
     static func usage(_ spec: JSON) -> [String: Quantity] {

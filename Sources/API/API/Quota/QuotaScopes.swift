@@ -69,6 +69,7 @@ package struct QuotaScopes: Sendable {
         }
     }
 
+    /// Whether a pod affinity or anti-affinity term refers to other namespaces.
     private static func reachesOut(_ affinity: JSON?) -> Bool {
         ["podAffinity", "podAntiAffinity"].contains { side in
             let required = affinity?[side, "requiredDuringSchedulingIgnoredDuringExecution"]?.elements ?? []

@@ -65,7 +65,7 @@ enum Defaults {
         }
     }
 
-    /// `stringData` becomes part of `data` and is never returned.
+    /// Defaults a Secret's type and merges `stringData` into `data`. `stringData` itself is never stored.
     private static func secret(_ object: inout JSON) {
         object.fill("type", "Opaque")
         let texts = object["stringData"]?.object?.members ?? []
@@ -216,7 +216,8 @@ extension Defaults {
         spec.with("updateStrategy") { strategy in
             let isSilent = strategy["type"] == nil
             strategy.fill("type", "RollingUpdate")
-            // If the client set the type without `rollingUpdate`, that field stays absent.
+            // If the client set the type but not `rollingUpdate`, then `rollingUpdate` stays absent, as upstream leaves
+            // it.
             guard strategy["type"] == "RollingUpdate", isSilent || strategy["rollingUpdate"] != nil else { return }
             strategy.with("rollingUpdate") { $0.fill("partition", 0) }
         }
@@ -305,14 +306,15 @@ extension Defaults {
 
 /// Helpers that change a member or create it.
 extension JSON {
-    /// Sets a member that is absent, null or an empty string. With `evenEmpty`, an empty string stays: upstream's field
-    /// is then a pointer, so the client sent that string, and validation rejects it.
+    /// Sets a member that is absent, null or an empty string. `evenEmpty` means that even an empty string counts as set
+    /// and is kept. Pass it where upstream's field is a pointer, so that validation sees the string that the client
+    /// sent.
     mutating func fill(_ key: String, _ value: JSON, evenEmpty: Bool = false) {
         let existing = self[key]
         if existing == nil || existing == .null || (!evenEmpty && existing == "") { self[key] = value }
     }
 
-    /// Changes a member that is an object.
+    /// Changes a member if it is an object, and otherwise does nothing.
     mutating func inside(_ key: String, _ body: (inout JSON) -> Void) {
         guard case .object = self[key] else { return }
         modify(key, body)
@@ -329,6 +331,7 @@ extension JSON {
         guard case .array = self[key] else { return }
         modify(key) { list in
             guard case .array(var values) = list else { return }
+            // Clearing `list` leaves a single reference to the array, so that the changes copy nothing.
             list = .null
             for index in values.indices { body(&values[index]) }
             list = .array(values)

@@ -8,6 +8,7 @@ package struct ObjectNormalizer {
     private let fillsDefaults: Bool
     /// The paths of the removed fields, in the notation of strict validation.
     package private(set) var unknown: [String] = []
+    /// The path from the root to the current value.
     private var place: [String] = []
     private static let unknownMax = 100
 
@@ -16,6 +17,7 @@ package struct ObjectNormalizer {
         self.fillsDefaults = fillsDefaults
     }
 
+    /// The schema's default value; nil if there is none or defaults are not being filled in.
     private func filling(_ schema: StructuralSchema?) -> JSON? { fillsDefaults ? schema?.defaultValue : nil }
 
     /// Prunes and defaults a whole resource according to `root`. Its metadata stays unchanged.

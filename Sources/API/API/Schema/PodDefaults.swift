@@ -83,6 +83,7 @@ enum PodDefaults {
         }
     }
 
+    /// Defaults each `hostPort` to the `containerPort`, for a pod on the host's network.
     static func hostPorts(_ container: inout JSON) {
         container.each("ports") { port in
             if port["hostPort"] == nil || port["hostPort"] == 0 { port["hostPort"] = port["containerPort"] }
@@ -108,6 +109,7 @@ extension PodDefaults {
 // Volumes.
 extension PodDefaults {
     private static func volume(_ volume: inout JSON) {
+        // A volume with no member besides its name is an emptyDir. The default mode 420 below is octal 0644.
         if (volume.object?.count ?? 0) <= (volume["name"] == nil ? 0 : 1) { volume["emptyDir"] = .object([:]) }
         volume.inside("secret") { $0.fill("defaultMode", 420) }
         volume.inside("configMap") { $0.fill("defaultMode", 420) }

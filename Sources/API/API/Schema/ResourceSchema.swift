@@ -51,7 +51,7 @@ package struct ResourceSchema: Sendable, Hashable {
     package func subresource(_ name: String) -> SubresourceSchema? { subresources.first { $0.name == name } }
 }
 
-/// A subresource: its kind may be of another group (`policy/v1 Eviction`).
+/// A subresource. Its kind may belong to another API group, as `policy/v1 Eviction` does.
 package struct SubresourceSchema: Sendable, Hashable {
     package var name: String
     package var kind: GroupVersionKind

@@ -5,7 +5,7 @@
 import CSchema
 import Synchronization
 
-/// All kinds that are known at one moment; pass it on by initialisers.
+/// All kinds that are known at one moment.
 package final class SchemaTable: Sendable {
     package let resources: [ResourceSchema]
     /// The resources that this version serves, in table order.
@@ -29,7 +29,7 @@ package final class SchemaTable: Sendable {
         byKind = Dictionary(resources.enumerated().map { ($1.kind, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// A new table with `more` appended to the resources of this one.
+    /// Returns a new table with `more` appended to the resources of this one.
     package func adding(_ more: [ResourceSchema]) -> SchemaTable { SchemaTable(resources + more, shapes) }
 
     package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name].map { resources[$0] } }
@@ -47,10 +47,10 @@ package final class SchemaTable: Sendable {
         return isOptions ? type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(kind.kind)") : nil
     }
 
-    /// The definition behind a reference; parsed once.
+    /// The definition with this ID. It is parsed on first use.
     package func type(_ id: TypeID) -> TypeSchema { shapes.type(id) }
 
-    /// The protobuf fields of a definition; compiled once, valid as long as this table.
+    /// The protobuf layout of a definition. It is compiled on first use and stays valid as long as this table.
     func layout(_ id: TypeID) -> UnsafePointer<WireLayout> { shapes.layouts.layout(id, self) }
 
     /// The full names of all definitions, in table order.

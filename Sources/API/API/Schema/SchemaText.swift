@@ -4,7 +4,7 @@
 // part of the build and a test checks it, so a malformed row traps.
 import CSchema
 
-/// The embedded bytes.
+/// The text of the schema table that is embedded in the binary.
 struct SchemaText: Sendable {
     static let embedded = SchemaText()
 
@@ -37,7 +37,7 @@ struct SchemaText: Sendable {
         return fields
     }
 
-    /// `meta.v1.ObjectMeta` → `io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta`.
+    /// Expands a short type name: `meta.v1.ObjectMeta` becomes `io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta`.
     static func fullName(_ short: String) -> String {
         let prefixes = [
             ("meta.", "io.k8s.apimachinery.pkg.apis."), ("apiextensions.", "io.k8s.apiextensions-apiserver.pkg.apis."),
@@ -75,6 +75,7 @@ struct SchemaScan {
         closeDefinition(at: open)
     }
 
+    /// Ends the span of the last definition's `F` rows at `end`, unless that span is already set.
     private mutating func closeDefinition(at end: Int) {
         guard let last = definitionSpans.indices.last, definitionSpans[last].isEmpty,
             end > definitionSpans[last].lowerBound
@@ -98,6 +99,8 @@ struct SchemaScan {
     }
 
     private static func resource(_ row: [String]) -> ResourceSchema {
+        // The columns are: R, group, version, kind, plural, singular, short names, flags (`n` namespaced, `s` served),
+        // verbs, categories, definition, selectable fields.
         ResourceSchema(
             resource: GroupVersionResource(row[1], row[2], row[4]), kind: GroupVersionKind(row[1], row[2], row[3]),
             singular: row[5],
@@ -157,6 +160,8 @@ struct FieldRow {
         do { return try JSON.parse(Array(text.utf8)) } catch { return .string(text) }
     }
 
+    /// Parses a type: `[` is a list and `{` a map of the type that follows, `@` a reference to a definition, and `|` a
+    /// union with a `TypeAlternative`. The other letters are those in `scalars`.
     private static func type(_ text: Substring, _ resolve: (String) -> TypeID?) -> FieldType {
         let rest = text.dropFirst()
         switch text.first {

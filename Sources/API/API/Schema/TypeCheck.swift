@@ -18,7 +18,8 @@ package struct CheckedObject: Sendable {
     /// The paths of unknown fields, such as `spec.x`, in the order found.
     package var unknownPaths: [String]
 
-    /// `unknown field "spec.x"` for each of them: errors under Strict, warnings under Warn.
+    /// The message `unknown field "spec.x"` for each unknown path. With `fieldValidation=Strict` they are errors, and
+    /// with `Warn` they are warnings.
     package var unknownFields: [String] { unknownPaths.map { "unknown field \(Go.quote($0))" } }
 }
 
@@ -107,7 +108,8 @@ struct TypeCheck {
     {
         switch (type, json) {
         case (.either(let id, _), .object(let inner)):
-            // Upstream reads it without looking for unknown fields.
+            // Use a separate checker, so that unknown fields in here are not reported. Upstream does not report them
+            // either.
             var nested = TypeCheck(table: table)
             nested.place = place
             return .object(try nested.object(inner, table.type(id)))

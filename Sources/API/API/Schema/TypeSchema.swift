@@ -24,7 +24,7 @@ package indirect enum FieldType: Sendable, Hashable {
     case reference(TypeID)
     /// Either a value of the definition, or a value of the alternative type.
     case either(TypeID, or: TypeAlternative)
-    /// A value that a CRD's schema describes. With `isResource` it also has the metadata of a resource.
+    /// A value that a CRD's schema describes. With `isResource` it also has `apiVersion`, `kind` and `metadata`.
     case structural(StructuralSchema, isResource: Bool)
     /// Any JSON value. Unlike with `raw`, the members of an object are treated as separate fields.
     case open
@@ -32,12 +32,14 @@ package indirect enum FieldType: Sendable, Hashable {
     case map(FieldType)
 }
 
-/// A type that may stand in place of a definition's value; upstream has such types for schemas inside schemas. The raw
-/// value is the letter in the schema table.
+/// The second form that a union-typed field may have, such as the boolean in `JSONSchemaPropsOrBool`. Upstream uses
+/// such unions inside CRD schemas. The raw value is the letter in the schema table.
 package enum TypeAlternative: Character, Sendable {
-    /// A list of such values.
+    /// A list of values of the definition.
     case list = "a"
+    /// A boolean.
     case flag = "b"
+    /// A list of strings.
     case strings = "s"
 }
 
@@ -57,6 +59,7 @@ package struct FieldSchema: Sendable {
     package let isAtomicMap: Bool
     /// Whether a strategic merge patch merges this list instead of replacing it.
     package let mergesPatch: Bool
+    /// Whether the field has the patch strategy `retainKeys`.
     package let retainsKeys: Bool
     /// The key by which a strategic merge patch merges this list of objects.
     package let mergeKey: String?
@@ -68,7 +71,7 @@ package struct FieldSchema: Sendable {
     package let goType: String?
 }
 
-/// A definition.
+/// One type definition, such as `PodSpec`.
 package final class TypeSchema: Sendable {
     package let id: TypeID
     /// The full name: `io.k8s.api.core.v1.PodSpec`.
@@ -81,7 +84,7 @@ package final class TypeSchema: Sendable {
     private let indexes: [String: Int]
     /// The fields by protobuf field number.
     package let wire: WireNode
-    /// For each field, its place in a written message; nil for a field without a number.
+    /// For each field, its position in an encoded message; nil for a field without a protobuf number.
     let wireRanks: [Int?]
 
     init(id: TypeID, name: String, fields: [FieldSchema]) {
@@ -102,7 +105,7 @@ package final class TypeSchema: Sendable {
     package func index(of name: String) -> Int? { indexes[name] }
 }
 
-/// Field numbers of a message: each leads to a field, or into an embedded message whose fields JSON shows inline.
+/// Maps the field numbers of a message to fields, or to embedded messages whose fields appear inline in JSON.
 package struct WireNode: Sendable {
     package enum Target: Sendable {
         case field(Int)

@@ -4,7 +4,7 @@
 import Glibc
 import Synchronization
 
-/// The fields of one message, in the order in which they are written. Valid as long as its `SchemaTable`.
+/// The fields of one message, in the order in which they are written. It is valid as long as its `SchemaTable` lives.
 struct WireLayout {
     /// Sets of fields are 64-bit masks. A message with more fields has no table, and `isComplete` is false.
     static let fieldsMax = 64
@@ -65,6 +65,7 @@ struct WireField {
     let value: Value
     /// The layout of the field's value, if that is a message.
     let layout: UnsafePointer<WireLayout>?
+    /// The embedded message that contains this field, if any. `inner` is a further one inside it.
     fileprivate(set) var outer = Group()
     fileprivate(set) var inner = Group()
 

@@ -114,7 +114,8 @@ package struct FieldSelector: Sendable, Hashable {
         }
     }
 
-    /// The value that the selector demands of a field by equality, e.g. `metadata.name`; nil when it demands none.
+    /// The value that an `=` requirement demands of a field such as `metadata.name`; nil if there is no such
+    /// requirement.
     package func required(_ field: String) -> String? {
         requirements.first { $0.field == field && $0.isEqual }?.value
     }

@@ -71,7 +71,7 @@ package struct LabelSelector: Sendable, Hashable {
         !isNothing && requirements.allSatisfy { $0.matches(labels[$0.key]) }
     }
 
-    /// `labels` is the object under `metadata.labels`.
+    /// Matches the JSON object under `metadata.labels`.
     package func matches(_ labels: JSON?) -> Bool {
         !isNothing && requirements.allSatisfy { $0.matches(labels?[$0.key]?.string) }
     }
@@ -79,7 +79,7 @@ package struct LabelSelector: Sendable, Hashable {
     /// The text of the selector, as upstream writes it.
     package var text: String { requirements.map(\.text).joined(separator: ",") }
 
-    /// The LabelSelector text that selects exactly these labels.
+    /// The selector text that requires each of these labels: `a=b,c=d`.
     package static func text(of labels: [String: String]) -> String {
         labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
     }

@@ -100,6 +100,7 @@ struct LabelSelectorParser {
         return value
     }
 
+    /// Parses the values in parentheses after `in` or `notin`. An omitted value counts as the empty string.
     private mutating func set() throws(StatusError) -> [String] {
         let open = advance()
         guard open == .symbol("(") else { throw refusal(open.text, "'('") }

@@ -29,7 +29,7 @@ package enum Status {
     /// The HTTP code of a reason.
     package static func code(of reason: String) -> Int { codes[reason] ?? 500 }
 
-    /// The reason that stands for an HTTP code; "" where upstream names none.
+    /// The reason for an HTTP code; "" if upstream has none.
     package static func reason(of code: Int) -> String { reasons[code] ?? "" }
 
     private static let codes: [String: Int] = [
@@ -81,7 +81,7 @@ package enum Status {
         ["kind": "Status", "apiVersion": "v1", "metadata": [:], "status": "Success"]
     }
 
-    /// `details` with those of name, group and kind that are not empty.
+    /// Builds the `details` of a Status. Empty arguments are omitted.
     package static func details(
         group: String, kind: String, name: String = "", causes: [StatusCause] = [], retryAfterSeconds: Int? = nil
     ) -> JSON {
@@ -141,7 +141,7 @@ extension Status {
             details: details(group: kind.group, kind: kind.kind, name: name, causes: causes))
     }
 
-    /// Upstream lists each distinct line once.
+    /// Formats each cause as a line and removes repeated lines, as upstream does.
     private static func uniqueLines(_ causes: [StatusCause]) -> [String] {
         var seen = Set<String>()
         let lines = causes.map { $0.field.isEmpty ? "<nil>: \($0.message)" : "\($0.field): \($0.message)" }
@@ -156,7 +156,7 @@ extension Status {
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 
-    /// A non-resource URL that the user may not use.
+    /// 403 for a non-resource URL that the user may not access.
     package static func forbidden(path: String, verb: String, user: String, why: String = "") -> StatusError {
         failure(
             "Forbidden", "forbidden: User \(Go.quote(user)) cannot \(verb) path \(Go.quote(path))\(why)", details: [:])
@@ -169,7 +169,7 @@ extension Status {
 
     package static func unauthorized() -> StatusError { failure("Unauthorized", "Unauthorized") }
 
-    /// An unknown path, version or resource.
+    /// 404 for an unknown path, version or resource.
     package static func unknownResource() -> StatusError {
         failure("NotFound", "the server could not find the requested resource", details: [:])
     }
@@ -257,12 +257,12 @@ extension Status {
             details: details(group: "", kind: "", causes: [StatusCause(reason: "", message: message, field: "")]))
     }
 
-    /// A body whose kind is right but whose content does not decode.
+    /// 400 for a body that has the right kind but cannot be decoded.
     package static func cannotHandle(_ kind: GroupVersionKind, as wanted: String, _ why: String) -> StatusError {
         badRequest("\(kind.kind) in version \(Go.quote(kind.version)) cannot be handled as a \(wanted): \(why)")
     }
 
-    /// Strict field validation found unknown or duplicate fields: the text after `strict decoding error: `.
+    /// The message for the unknown or duplicate fields that strict field validation found.
     package static func strictDecoding(_ problems: [String]) -> String {
         "strict decoding error: \(problems.joined(separator: ", "))"
     }
@@ -297,7 +297,7 @@ extension Status {
         return unparsable(wanted: wanted, JSONError(message: error, offset: 0), body: body)
     }
 
-    /// The beginning of a body: text when it looks like JSON, else hexadecimal.
+    /// The first 30 bytes of a body for an error message: as text if it looks like JSON, otherwise in hexadecimal.
     private static func summary(_ body: [UInt8]) -> String {
         if body.isEmpty { return "<empty>" }
         let start = body.prefix(30)

@@ -1,8 +1,9 @@
-// One version of a kind that a CustomResourceDefinition defines. The catalogue holds one for each version, so it is
-// small: the schema is read when it is needed and kept in a cache with a size limit.
+// One version of a kind that a CustomResourceDefinition (CRD) defines. The catalogue of served kinds holds one of these
+// for each version, so it is kept small: the schema is parsed on demand and held in a cache with a size limit.
 
 package final class CustomKind: Sendable {
-    /// The paths of the numbers that the scale subresource shows.
+    /// The field paths behind the `scale` subresource: `specReplicasPath`, `statusReplicasPath` and
+    /// `labelSelectorPath`.
     package struct ScalePaths: Sendable, Hashable {
         package var specReplicas: [String]
         package var statusReplicas: [String]
@@ -27,7 +28,7 @@ package final class CustomKind: Sendable {
         }
     }
 
-    /// Settings of this version in its definition.
+    /// The settings that the CRD gives this version.
     package struct Traits: Sendable {
         /// The definition's name: `widgets.example.com`.
         package var definition: String
@@ -39,13 +40,16 @@ package final class CustomKind: Sendable {
         package var storageVersion: String
         /// The version of objects that were stored without one.
         package var firstStoredVersion: String
-        /// The conversion webhook; nil if all versions have the same content.
+        /// The conversion webhook; nil for the strategy `None`.
         package var webhook: Webhook?
         /// Whether all versions have the same schema.
         package var hasOneSchema: Bool
+        /// Whether the CRD is being deleted.
         package var isTerminating = false
+        /// Whether this version has the `status` subresource.
         package var hasStatus = false
         package var scale: ScalePaths?
+        /// The paths of the printer columns after the name; nil for a path that could not be parsed.
         package var columns: [JSONPath?] = []
         /// The warning for clients of a deprecated version.
         package var deprecation: String?
@@ -75,15 +79,16 @@ package final class CustomKind: Sendable {
         self.load = load
     }
 
-    /// The schema as its author wrote it.
+    /// The `openAPIV3Schema` as it is written in the CRD.
     package var source: JSON { load() }
 
     package var schema: StructuralSchema {
         shelf.schema("\(traits.definition) \(traits.edition) \(traits.version)") { load() }
     }
 
-    /// Whether an object that was stored at a revision has the form of this version already: it was written under the
-    /// current definition, and the versions have the same schema or are converted by a webhook.
+    /// Whether an object that was stored at this revision needs no pruning or defaulting when it is read. That holds if
+    /// it was written after the last change of the CRD, and all versions have the same schema or a webhook converts
+    /// them.
     package func isCurrent(_ revision: Int64) -> Bool {
         (traits.hasOneSchema || traits.webhook != nil) && revision > traits.revision
     }

@@ -19,9 +19,9 @@ package protocol TextPattern: Sendable {
 
 /// The compiled rules of one schema.
 package protocol ValueRules: Sendable {
-    /// Returns the rules that a value violates, with field paths below `path`. The cost is subtracted from the budget;
+    /// Returns the rules that a value violates, with field paths below `path`. The cost is subtracted from `budget`;
     /// when that is used up, the remaining rules are not checked. If an update leaves the value unchanged
-    /// (`isUnchanged`), only violations of rules that compare it with the old value count.
+    /// (`isUnchanged`), only the transition rules, which use `oldSelf`, can fail (validation ratcheting).
     func check(
         _ value: JSON, old: JSON?, isUnchanged: Bool, at path: String, budget: inout UInt64
     ) -> [StatusCause]

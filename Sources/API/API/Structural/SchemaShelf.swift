@@ -9,6 +9,7 @@ package final class SchemaShelf: Sendable {
     fileprivate struct Entry {
         var schema: StructuralSchema
         var bytes: Int
+        /// The value of `Content.clock` at the last use.
         var used: Int
     }
     fileprivate struct Content {
@@ -33,6 +34,7 @@ package final class SchemaShelf: Sendable {
 }
 
 extension SchemaShelf.Content {
+    /// Returns a cached schema and marks it as recently used. The schema stays in the cache.
     fileprivate mutating func take(_ name: String) -> StructuralSchema? {
         clock += 1
         guard let index = entries.index(forKey: name) else { return nil }

@@ -20,9 +20,9 @@ package final class StructuralSchema: Sendable {
     package let extra: Extra
     package let defaultValue: JSON?
     package let isNullable: Bool
-    /// `x-kubernetes-preserve-unknown-fields`
+    /// Whether unknown fields are kept (`x-kubernetes-preserve-unknown-fields`).
     package let isOpen: Bool
-    /// `x-kubernetes-embedded-resource`
+    /// Whether the value is a Kubernetes object itself (`x-kubernetes-embedded-resource`).
     package let isEmbedded: Bool
     package let isIntOrString: Bool
     package let listType: ListType?
@@ -32,7 +32,8 @@ package final class StructuralSchema: Sendable {
     /// Whether this schema or one inside it has validation rules.
     package let hasRules: Bool
 
-    /// Parses a schema; `isRoot` marks that of a whole resource. A pattern that does not compile matches nothing.
+    /// Parses a schema. `isRoot` is true for the schema of a whole resource. A pattern that does not compile matches
+    /// nothing.
     package init(_ tree: JSON, _ language: any SchemaLanguage, isRoot: Bool = false) {
         type = tree["type"]?.string ?? ""
         var properties: [String: StructuralSchema] = [:]
@@ -106,6 +107,7 @@ final class ValueLimits: Sendable {
     let propertiesMin: Int64?
     let propertiesMax: Int64?
     let required: [String]
+    /// The values of `enum`.
     let choices: [JSON]
     let allOf: [StructuralSchema]
     let anyOf: [StructuralSchema]

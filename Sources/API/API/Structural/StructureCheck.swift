@@ -41,6 +41,7 @@ package struct StructureCheck {
 
 // Sets and keyed lists.
 extension StructureCheck {
+    /// Reports duplicate elements in all lists with `x-kubernetes-list-type` `set` or `map`.
     package mutating func lists(_ value: JSON, _ schema: StructuralSchema, at path: String = "") {
         if case .array(let values) = value { uniqueness(values, schema, path) }
         var inner = self
@@ -73,6 +74,7 @@ extension StructureCheck {
 
 // Embedded resources.
 extension StructureCheck {
+    /// Checks `apiVersion` and `kind` of all embedded resources, and calls `metadata` to validate their metadata.
     package mutating func embedded(
         _ value: JSON, _ schema: StructuralSchema, at path: String = "", _ metadata: (JSON, String) -> [StatusCause]
     ) {
@@ -106,8 +108,8 @@ extension StructureCheck {
 // Validation rules.
 extension StructureCheck {
     /// Evaluates the validation rules on a value and its children. `old` is the matching value before an update, if
-    /// there is one. `isInside` says that the update leaves an enclosing value unchanged. New rules apply only to the
-    /// values that an update changes, so that existing objects can still be updated.
+    /// there is one. `isInside` is true below a value that the update leaves unchanged. Unchanged values may violate
+    /// rules (validation ratcheting), so that existing objects can still be updated after a rule is added.
     package mutating func rules(
         _ value: JSON, _ schema: StructuralSchema, old: JSON?, isInside: Bool = false, at path: String = ""
     ) {
@@ -128,7 +130,8 @@ extension StructureCheck {
         self = inner
     }
 
-    /// The parts of the old value that can be matched with new ones: members, and elements of keyed lists.
+    /// Finds the old value that corresponds to a child of the new value. Only members of objects and elements of keyed
+    /// lists have one.
     private struct Earlier {
         private let members: MemberIndex
         private let elements: [JSON: JSON]

@@ -48,7 +48,8 @@ package enum TextFormat {
         }
     }
 
-    /// `1h30m`, `-1.5s`, `300ms`; also `2 hours` and `1 day`, as in upstream.
+    /// Whether the text is a duration such as `1h30m`, `-1.5s` or `300ms`. As in upstream, `2 hours` and `1 day` count
+    /// too.
     private static func isDuration(_ text: String) -> Bool {
         var rest = text.utf8[...]
         if let sign = rest.first, sign == UInt8(ascii: "-") || sign == UInt8(ascii: "+") { rest.removeFirst() }
@@ -80,7 +81,7 @@ package enum TextFormat {
         return (0...(parts[0].utf8.contains(UInt8(ascii: ":")) ? 128 : 32)).contains(length)
     }
 
-    /// The hyphens are optional.
+    /// Whether the text is a UUID, with or without hyphens. `version` is the required version digit in ASCII, if any.
     private static func isUUID(_ text: String, version: UInt8?) -> Bool {
         let groups = [8, 4, 4, 4, 12]
         var rest = text.utf8[...]
@@ -116,7 +117,7 @@ package enum TextFormat {
         }
     }
 
-    /// An address, optionally with a name before it.
+    /// Whether the text is an email address, alone or as `Name <address>`.
     private static func isEmail(_ text: String) -> Bool {
         var address = text[...]
         if text.hasSuffix(">"), let open = text.lastIndex(of: "<") {
@@ -181,6 +182,7 @@ package enum TextFormat {
         return sum % 10 == 0
     }
 
+    /// Checks the number of digits and the Luhn checksum.
     private static func isCreditCard(_ text: String) -> Bool {
         let digits = text.utf8.filter(\.isDigit)
         guard (13...19).contains(digits.count) else { return false }

@@ -10,9 +10,11 @@ package struct ValueCheck {
     package private(set) var causes: [StatusCause] = []
     /// The prefix of the paths of all causes. Messages do not contain it.
     private let base: String
+    /// The path from the root to the current value.
     private var place: [String] = []
     private var steps = 0
-    /// The number of passed checks, by which the best of several alternatives is found.
+    /// The number of passed checks. If all alternatives of `anyOf` or `oneOf` fail, the errors of the one with the
+    /// highest number are reported.
     private var passed = 0
 
     package init(base: String = "") { self.base = base }
@@ -23,7 +25,7 @@ package struct ValueCheck {
         steps = other.steps
     }
 
-    /// Whether all values were checked.
+    /// False if checking stopped early because `stepsMax` was exceeded.
     package var isComplete: Bool { steps <= Self.stepsMax }
 
     /// The current path as messages show it: `spec.items[0].name`.
@@ -203,6 +205,7 @@ extension ValueCheck {
         return Dictionary(values.map { (key($0, schema), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
+    /// The key fields of an element of a keyed list, as an object; null for other lists.
     static func key(_ item: JSON, _ schema: StructuralSchema) -> JSON {
         guard case .map(let keys) = schema.listType else { return .null }
         return .object(
@@ -250,6 +253,7 @@ struct MemberIndex {
 
 // allOf, anyOf, oneOf, not.
 extension ValueCheck {
+    /// Checks a value against one alternative, with a separate list of causes and the shared step count.
     private mutating func attempt(_ value: JSON, _ schema: StructuralSchema) -> ValueCheck {
         var inner = ValueCheck(inside: self)
         inner.check(value, schema)

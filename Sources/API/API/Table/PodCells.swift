@@ -62,6 +62,7 @@ struct PodStatusCell {
                 $0["name"]?.string
             })
         total = (pod["spec", "containers"]?.elements.count ?? 0) + sidecars.count
+        // Once initialization is over, only the restarts of sidecars still count. `sidecarPart` collects those.
         var sidecarPart = self
         let isInitializing = readInit(pod, sidecars, &sidecarPart)
         let isInitialized = conditions.contains { $0["type"] == "Initialized" && $0["status"] == "True" }

@@ -4,7 +4,7 @@
 /// One row of a Table.
 package struct TableRow: Sendable, Hashable {
     package var cells: [JSON]
-    /// `conditions` of the row (completed pods); empty for most.
+    /// The row's `conditions`. Only completed pods have any.
     package var conditions: [JSON]
 
     package init(cells: [JSON], conditions: [JSON] = []) {
@@ -52,7 +52,7 @@ extension SchemaTable {
     }
 }
 
-/// An object and the time, from which the cells are made.
+/// The object and the current time, from which the cells of one row are computed.
 struct CellContext {
     let object: JSON
     let now: Double
@@ -84,7 +84,7 @@ struct CellContext {
         }
     }
 
-    /// Names and images of a template's containers.
+    /// The cells Containers and Images for the pod template at `path`.
     func containers(_ path: String...) -> [JSON] {
         let containers = object.value(at: path)?["spec"]?["containers"]?.elements ?? []
         let names = containers.compactMap { $0["name"]?.string }.joined(separator: ",")

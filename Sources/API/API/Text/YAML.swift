@@ -66,10 +66,10 @@ package enum YAML {
     }
 }
 
-/// The values of scalars.
+/// Interprets YAML scalars as JSON values.
 enum YAMLScalar {
     private static let strings: Set<String> = ["tag:yaml.org,2002:binary", "tag:yaml.org,2002:str"]
-    /// Tags that make a quoted scalar mean what it would without quotes: `!!int '80'`.
+    /// The tags that make a quoted scalar parse like an unquoted one, as in `!!int '80'`.
     private static let others = Set(["bool", "float", "int", "null"].map { "tag:yaml.org,2002:\($0)" })
 
     static func value(_ scalar: YAMLScalarText) throws(YAMLError) -> JSON {
@@ -78,7 +78,7 @@ enum YAMLScalar {
         return try plain(scalar.text)
     }
 
-    /// A key as JSON writes it: numbers and booleans become their text.
+    /// Converts a mapping key to a JSON key. Numbers and booleans become their text.
     static func key(_ scalar: YAMLScalarText) throws(YAMLError) -> String {
         switch try value(scalar) {
         case .string(let text): return text

@@ -2,7 +2,7 @@
 // and bytes that aliases repeat, are limited: a small input must not become a large tree.
 
 struct YAMLComposer: ~Copyable {
-    /// A tree with an anchor, which aliases repeat.
+    /// A tree that has an anchor, with the node and byte counts that each alias of it adds.
     private struct Anchored {
         var tree: JSON
         var nodes: Int
@@ -29,6 +29,7 @@ struct YAMLComposer: ~Copyable {
             case .streamEnd: return nil
             case .documentStart:
                 let tree = try node(try events.next())
+                // Skip the document's end event.
                 _ = try events.next()
                 return tree
             default: continue
@@ -62,6 +63,7 @@ struct YAMLComposer: ~Copyable {
         return found.tree
     }
 
+    /// Records `tree` under its anchor, if it has one, and returns it. `before` holds the counts from before the tree.
     private mutating func keep(_ tree: JSON, _ anchor: String?, _ before: (nodes: Int, bytes: Int)) -> JSON {
         if let anchor {
             anchors[anchor] = Anchored(tree: tree, nodes: nodes - before.nodes, bytes: bytes - before.bytes)
@@ -107,7 +109,7 @@ struct YAMLComposer: ~Copyable {
         return JSONObject(uniqueMembers: members.sorted { $0.key < $1.key }.map { .init(key: $0.key, value: $0.value) })
     }
 
-    /// The mappings that `<<` names.
+    /// The mappings that a merge key (`<<`) refers to.
     private func merged(_ tree: JSON) throws(YAMLError) -> [JSONObject] {
         let sources = (tree.array ?? [tree]).compactMap(\.object)
         guard sources.count == (tree.array?.count ?? 1) else {

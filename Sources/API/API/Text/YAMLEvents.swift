@@ -25,7 +25,7 @@ struct YAMLScalarText {
 }
 
 struct YAMLEvents: ~Copyable {
-    /// libyaml keeps a pointer to its parser: it must not move.
+    /// The parser is allocated separately, because libyaml keeps a pointer to it and so it must not move.
     private let parser: UnsafeMutablePointer<yaml_parser_t>
     private let text: UnsafeMutableBufferPointer<UInt8>
     /// The line on which the last event begins, counted from 1.
@@ -85,8 +85,10 @@ struct YAMLEvents: ~Copyable {
         text.map { String(cString: $0) }
     }
 
-    /// The parser's error as go-yaml words it, with three oddities of that library. The line is the context's, or else
-    /// the problem's. Scanner errors count lines from 1, parser errors from 0. The first line is never named.
+    /// The parser's error in the words of go-yaml, including three oddities of that library:
+    /// - The line number is that of the error's context if there is one, otherwise that of the problem itself.
+    /// - Scanner errors count lines from 1, and parser errors from 0.
+    /// - An error in the first line has no line number.
     private var problem: String {
         let error = parser.pointee
         let what = error.problem.map { String(cString: $0) } ?? "out of memory"

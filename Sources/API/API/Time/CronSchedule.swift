@@ -15,7 +15,7 @@ package enum CronSchedule: Sendable, Hashable {
         }
     }
 
-    /// The last time after `start` that is not after `now`.
+    /// The last scheduled time that is after `start` and not after `now`; nil if there is none.
     package func last(after start: Int64, upTo now: Int64) -> Int64? {
         guard let first = next(after: start), first <= now else { return nil }
         if case .every(let seconds) = self { return first + (now - first) / seconds * seconds }
@@ -29,7 +29,7 @@ package enum CronSchedule: Sendable, Hashable {
     }
 }
 
-/// The five fields as sets of bits.
+/// The five fields of a cron schedule. Each is a bit set: bit n is set if the value n matches.
 package struct CronTimes: Sendable, Hashable {
     var minutes: UInt64 = 1
     var hours: UInt64 = 1
@@ -77,7 +77,7 @@ package struct CronTimes: Sendable, Hashable {
         return days.isOpen || weekdays.isOpen ? month && week : month || week
     }
 
-    /// The first instant of a local day; where clocks skip midnight, the one after the gap.
+    /// The first instant of a local day. If daylight saving skips midnight, it is the instant after the gap.
     private func beginning(of day: Int64) -> Int64 {
         let wanted = day * 86_400
         let at = zone.instant(ofLocal: wanted)

@@ -1,4 +1,4 @@
-// The rule by which clocks change every year, as POSIX writes it: `CET-1CEST,M3.5.0,M10.5.0/3`. Pure.
+// The yearly daylight saving rule of a time zone, in the POSIX TZ format: `CET-1CEST,M3.5.0,M10.5.0/3`. Pure.
 
 /// Standard time and, in a part of each year, daylight saving time.
 struct YearlyZone: Sendable, Hashable {
@@ -7,6 +7,7 @@ struct YearlyZone: Sendable, Hashable {
         var start: YearlyMoment
         var end: YearlyMoment
     }
+    /// The offset of standard time in seconds east of UTC. The POSIX format counts westwards.
     private var standard: Int64
     private var daylight: Daylight?
 
@@ -71,7 +72,7 @@ struct YearlyZone: Sendable, Hashable {
     }
 }
 
-/// A day of each year and a time of that day.
+/// The date and local time at which daylight saving begins or ends each year.
 struct YearlyMoment: Sendable, Hashable {
     private enum Day: Hashable {
         /// The day of the year from 1 to 365, not counting 29 February.
@@ -108,7 +109,7 @@ struct YearlyMoment: Sendable, Hashable {
         time = at
     }
 
-    /// Seconds since 1970 as if local clocks showed UTC.
+    /// The local time of this moment in a year, as seconds since 1970 without applying any UTC offset.
     func seconds(in year: Int64) -> Int64 { days(in: year) * 86_400 + time }
 
     private func days(in year: Int64) -> Int64 {

@@ -1,7 +1,7 @@
 // The UTC offsets of a time zone from the system's tz database (TZif, RFC 8536): the recorded transitions and, for all
 // later years, the rule at the end of the file. Pure.
 
-/// The clock of one time zone.
+/// The UTC offsets of one time zone over time.
 package struct ZoneRules: Sendable, Hashable {
     /// Seconds since 1970 at which the offset changes, ascending.
     private var changes: [Int64] = []
@@ -65,7 +65,7 @@ package struct ZoneRules: Sendable, Hashable {
     }
 }
 
-/// Counts at the beginning of a TZif block.
+/// The counts in the header of a TZif block (RFC 8536 §3.1).
 private struct ZoneHeader {
     var version: Int
     var isUTC: Int
@@ -112,7 +112,7 @@ private struct ZoneReader {
             characters: all[5])
     }
 
-    /// The text between two line ends.
+    /// The footer of the file: a POSIX TZ string between two newlines; empty if there is none.
     func footer() -> String {
         guard left > 1, bytes[at] == 10 else { return "" }
         return String(decoding: bytes[(at + 1)...].prefix { $0 != 10 }, as: UTF8.self)

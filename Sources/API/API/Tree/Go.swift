@@ -2,7 +2,7 @@
 
 /// Go's notations.
 package enum Go {
-    /// `strconv.Quote`: the text in double quotes with escapes.
+    /// Quotes and escapes a string like Go's `strconv.Quote`.
     package static func quote(_ text: String) -> String {
         var out = "\""
         for scalar in text.unicodeScalars {
@@ -24,7 +24,7 @@ package enum Go {
         return out + "\""
     }
 
-    /// `fmt` with `%v` of a decoded JSON value: `map[a:1 b:x]`, `[1 2]`, `<nil>`.
+    /// Formats a JSON value like Go's `%v`: `map[a:1 b:x]`, `[1 2]`, `<nil>`.
     package static func value(_ json: JSON) -> String {
         switch json {
         case .null: "<nil>"

@@ -1,7 +1,7 @@
-// Several JSON values that follow each other in one text, as in the body of a stream.
+// Parses JSON values that follow each other in one text, as in the body of a watch.
 
 extension JSON {
-    /// Reads the value at the front and drops it.
+    /// Parses the first value in `bytes` and removes it from them.
     package static func parseFirst(_ bytes: inout ArraySlice<UInt8>) throws(JSONError) -> JSON {
         let found = bytes.withUnsafeBytes { buffer -> Result<(value: JSON, end: Int), JSONError> in
             guard let base = buffer.baseAddress else {

@@ -92,8 +92,8 @@ package struct JSONObject: Sendable {
 }
 
 extension JSONObject: Hashable {
-    /// Equality ignores the order of members, as JSON does. Each value is compared once: nested objects would else cost
-    /// twice as much with each level.
+    /// Equality ignores the order of members, as JSON does. Each value is compared only once; otherwise the cost would
+    /// double with each level of nesting.
     package static func == (left: JSONObject, right: JSONObject) -> Bool {
         guard left.count == right.count else { return false }
         for index in left.members.indices {

@@ -48,14 +48,15 @@ package enum JSONOutline {
         return path
     }
 
-    /// The messages about duplicate fields (given as paths) and unknown fields (given as messages, `unknown field
-    /// "a.b"`), in the order of the text. A duplicate field that is unknown, or lies inside an unknown one, gets no
-    /// message of its own.
+    /// Returns the messages about duplicate and unknown fields, in the order in which the fields appear in `text`.
+    /// `duplicates` holds paths, and `unknown` holds messages such as `unknown field "a.b"`. A duplicate field that is
+    /// unknown, or lies inside an unknown one, gets no message of its own.
     package static func problems(duplicates: [String], unknown: [String], in text: [UInt8]) -> [String] {
         let unknownPaths = unknown.map { String($0.dropFirst("unknown field \"".count).dropLast()) }
         let doubled = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isBelow($0) } }
         let messages = doubled.map { "duplicate field \(Go.quote($0))" } + unknown
         if doubled.isEmpty || unknown.isEmpty { return messages }
+        // Find each path's first two offsets by its hash. A duplicate is sorted by its second occurrence.
         let wanted = (doubled + unknownPaths).map { FNV.hash($0.utf8) }
         var offsets: [UInt64: [Int]] = Dictionary(wanted.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
         text.withUnsafeBytes { bytes in

@@ -107,10 +107,11 @@ struct JSONParser: ~Copyable {
     /// The offsets of duplicate keys, at most `duplicatesMax` of them.
     private(set) var duplicates: [Int] = []
     static let duplicatesMax = 100
-    /// Members and elements of the containers that are open; each container takes its own when it closes, in one exact
-    /// allocation.
+    /// The members and elements of all open containers. When a container closes, its own are moved into an array of the
+    /// exact size, which takes one allocation.
     private var members = ParseStack<JSONObject.Member>()
     private var elements = ParseStack<JSON>()
+    /// The position in the input of each key in `members`, for finding duplicates.
     private var keySpans: [KeySpan] = []
 
     private struct KeySpan {
@@ -222,8 +223,8 @@ struct JSONParser: ~Copyable {
         return groups.map { JSONObject.Member(key: $0.key, value: decoded($0.values)) }
     }
 
-    /// Combines the values of a repeated key: consecutive objects are merged, and any other value replaces those before
-    /// it.
+    /// Combines the values of a repeated key as Go's decoder does: consecutive objects are merged, and any other value
+    /// replaces those before it.
     private static func decoded(_ values: [JSON]) -> JSON {
         var objects: [[JSONObject.Member]] = []
         for value in values.reversed() {

@@ -1,6 +1,7 @@
-// Paths of printer columns: `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`, `.status.conditions[-1:]`,
-// `.metadata.labels['a\.b/c']`, in the syntax of client-go's `jsonpath`. Read once when a definition comes. A path into
-// something absent finds nothing.
+// The JSONPath expressions of a CRD's printer columns, in the syntax of client-go's `jsonpath`. Examples are
+// `.spec.size`, `.status.conditions[?(@.type=="Ready")].status`, `.status.conditions[-1:]` and
+// `.metadata.labels['a\.b/c']`. A path is parsed once, when the API server loads the CRD. A path to an absent field
+// yields no values.
 
 package struct JSONPath: Sendable, Hashable {
     private enum Step: Sendable, Hashable {
@@ -8,10 +9,12 @@ package struct JSONPath: Sendable, Hashable {
         case index(Int)
         case slice(start: Int?, end: Int?, stride: Int)
         case all
-        /// `..`: a value and all values below it.
+        /// Recursive descent (`..`): the value itself and all values nested in it.
         case descent
+        /// Several choices in one pair of brackets, such as `[0,2]`.
         case union([Step])
-        /// Elements that have a value at a path, which passes the comparison if there is one.
+        /// A filter such as `[?(@.type=="Ready")]`. It keeps each element that has a value at the path; if there is a
+        /// comparison, that value must also satisfy it.
         case filter([Step], Comparison?)
     }
 
@@ -54,7 +57,8 @@ package struct JSONPath: Sendable, Hashable {
         self.steps = steps
     }
 
-    /// A path has one descent at most, and a filter has no descent, union or filter: their cost would multiply.
+    /// Parses a path into steps. To bound the cost of evaluation, a path may have only one `..`, and the path inside a
+    /// filter may have no `..`, union or further filter.
     private static func steps(_ text: Substring, isInFilter: Bool) -> [Step]? {
         var steps: [Step] = []
         var rest = text
@@ -62,6 +66,7 @@ package struct JSONPath: Sendable, Hashable {
             guard steps.count < stepsMax else { return nil }
             if rest.hasPrefix("..") {
                 guard !isInFilter, !steps.contains(.descent) else { return nil }
+                // Only the first dot is consumed. The second one begins the next step, as in `..name`.
                 rest = rest.dropFirst()
                 steps.append(.descent)
             } else if rest.hasPrefix(".*") {
@@ -95,7 +100,7 @@ package struct JSONPath: Sendable, Hashable {
         return name
     }
 
-    /// Takes a pair of brackets from the start of `rest`, and returns the text between them.
+    /// Removes a bracketed part from the start of `rest`, and returns the text between the brackets.
     private static func bracket(_ rest: inout Substring) -> Substring? {
         var quote: Character?
         var depth = 0
@@ -118,6 +123,7 @@ package struct JSONPath: Sendable, Hashable {
         return nil
     }
 
+    /// Parses the text between brackets: a filter, a single choice, or a comma-separated union of choices.
     private static func selection(_ text: Substring) -> Step? {
         if text.hasPrefix("?(") && text.hasSuffix(")") { return filter(text.dropFirst(2).dropLast()) }
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
@@ -126,6 +132,7 @@ package struct JSONPath: Sendable, Hashable {
         return choices.count == 1 ? choices[0] : .union(choices)
     }
 
+    /// Parses a single choice: `*`, an index, a quoted member name, or a slice `start:end:stride`.
     private static func choice(_ text: Substring) -> Step? {
         if text == "*" { return .all }
         if let number = Int(text) { return .index(number) }
@@ -149,6 +156,7 @@ package struct JSONPath: Sendable, Hashable {
         return String(text.dropFirst().dropLast())
     }
 
+    /// Parses the inside of `?(...)`: a path that begins with `@`, optionally followed by an operator and a literal.
     private static func filter(_ text: Substring) -> Step? {
         let left = text.prefix { !"!<>=".contains($0) }
         let path = trimmed(left)
@@ -176,6 +184,7 @@ package struct JSONPath: Sendable, Hashable {
         }
     }
 
+    /// Returns the values that one step selects from `value`.
     private static func take(_ step: Step, from value: JSON) -> [JSON] {
         switch step {
         case .name(let name): return value[name].map { [$0] } ?? []

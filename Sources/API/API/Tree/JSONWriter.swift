@@ -79,7 +79,8 @@ package enum JSONWriter {
         }
     }
 
-    /// Writes a number as Go writes a float64: plain digits below 1e21, and above that an exponent without padding.
+    /// Writes a whole number below 9e18 as an integer, and any other finite number in its shortest form. An exponent
+    /// has no leading zero, as in Go. NaN and infinity become `null`.
     static func write(_ value: Double, into out: inout [UInt8]) {
         guard value.isFinite else {
             out.append(contentsOf: StaticBytes.null)
@@ -93,7 +94,7 @@ package enum JSONWriter {
         out.append(contentsOf: text.utf8)
     }
 
-    /// A string in quotes.
+    /// Writes a string with quotes and escapes.
     package static func write(_ text: String, into out: inout [UInt8]) {
         var text = text
         text.withUTF8 { bytes in

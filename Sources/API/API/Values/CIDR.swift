@@ -45,7 +45,7 @@ package struct CIDR: Sendable, Hashable {
     package var isOneAddress: Bool { hostBits == 0 }
     private var hostBits: Int { family.bits - prefix }
 
-    /// How many addresses it has; saturates.
+    /// The number of addresses in the range, or `UInt64.max` if there are more.
     package var size: UInt64 { hostBits >= 64 ? .max : 1 << UInt64(hostBits) }
 
     package func contains(_ other: IPAddress) -> Bool { other.isV4 == isV4 && other.masked(prefix) == address }

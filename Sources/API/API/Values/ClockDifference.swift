@@ -7,6 +7,7 @@ package struct ClockDifference: Hashable, Sendable {
     private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     package static let remedy = "timedatectl set-ntp true"
 
+    /// This machine's time in seconds since 1970. `there` is the server's.
     private var here: Double
     private var there: Double
 

@@ -11,7 +11,7 @@ package struct IPAddress: Sendable, Hashable {
 
     private init(high: UInt64, low: UInt64, isV4: Bool) { (self.high, self.low, self.isV4) = (high, low, isV4) }
 
-    /// 10.0.0.1 is 0x0a000001.
+    /// Creates an IPv4 address from its number: 0x0a000001 is 10.0.0.1.
     package init(v4 value: UInt32) { self.init(high: 0, low: UInt64(value), isV4: true) }
 
     package init(v6 value: UInt128) {
@@ -32,7 +32,7 @@ package struct IPAddress: Sendable, Hashable {
     package init?(_ text: String) { self.init(text: text.utf8) }
     package init?(_ text: Substring) { self.init(text: text.utf8) }
 
-    /// 4 or 16 bytes in network order.
+    /// Creates an address from 4 or 16 bytes in network order; nil for any other count.
     package init?(bytes: [UInt8]) { self.init(network: bytes) }
     package init?(bytes: ArraySlice<UInt8>) { self.init(network: bytes) }
 
@@ -64,7 +64,7 @@ package struct IPAddress: Sendable, Hashable {
         isV4 ? low >> 8 == 0xe0_0000 : high >> 56 == 0xff && high >> 48 & 0xf == 2
     }
 
-    /// The first `length` bits; the others are zero.
+    /// The address with all but its first `length` bits cleared.
     func masked(_ length: Int) -> IPAddress {
         func mask(_ bits: Int) -> UInt64 { bits <= 0 ? 0 : ~0 << UInt64(64 - min(bits, 64)) }
         let bits = length + (isV4 ? 96 : 0)
@@ -111,7 +111,7 @@ extension IPAddress {
         return digits > 0 && parts == 4 ? value << 8 | part : nil
     }
 
-    /// Eight groups of hexadecimal digits. `::` stands for all groups that are missing, at least one; the last two may
+    /// Parses eight groups of hexadecimal digits. `::` stands for one or more groups of zeros. The last two groups may
     /// be written as an IPv4 address.
     private static func v6(_ text: some Collection<UInt8>) -> UInt128? {
         let colon = UInt8(ascii: ":")
@@ -150,6 +150,7 @@ extension IPAddress {
         }
         guard let gap else { return count == 8 ? value : nil }
         guard count < 8 else { return nil }
+        // Keep the groups after `::` in place, and shift the groups before it up over the missing ones.
         let behind = UInt128(1) << UInt128(16 * (count - gap)) - 1
         return (value & ~behind) << UInt128(16 * (8 - count)) | value & behind
     }
@@ -164,7 +165,7 @@ extension IPAddress: CustomStringConvertible {
 
     private var v6Text: String {
         func group(_ at: Int) -> UInt64 { (at < 4 ? high : low) >> UInt64(48 - at % 4 * 16) & 0xffff }
-        // The longest run of zero groups becomes `::`, but a single zero group is written out.
+        // The longest run of zero groups becomes `::`, but a single zero group is written out. `9..<9` means no run.
         var zeros = 0..<1
         var start = 0
         for at in 0...8 where at == 8 || group(at) != 0 {

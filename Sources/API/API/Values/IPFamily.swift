@@ -6,7 +6,7 @@ package enum IPFamily: String, Sendable, Hashable, CaseIterable {
     case v6 = "IPv6"
 
     package var other: IPFamily { self == .v4 ? .v6 : .v4 }
-    /// The length of its addresses.
+    /// The length of an address in bits.
     package var bits: Int { self == .v4 ? 32 : 128 }
 
     /// The loopback range.
@@ -25,6 +25,6 @@ extension IPFamily: Comparable {
 }
 
 extension String {
-    /// A host's name or address as it stands before `:port`: an IPv6 address in brackets.
+    /// The host name or address as it is written before `:port`. An IPv6 address gets brackets.
     package var bracketed: String { utf8.contains(UInt8(ascii: ":")) && !hasPrefix("[") ? "[\(self)]" : self }
 }

@@ -72,7 +72,8 @@ package struct ImageReference: Sendable, Hashable {
         text.isEmpty || (text.hasPrefix(":") && text.utf8.count > 1 && text.utf8.dropFirst().allSatisfy(\.isDigit))
     }
 
-    /// Lower-case letters and digits, joined by one dot, one or two underscores, or dashes.
+    /// Whether the text is one component of a repository path: runs of lower-case letters and digits, separated by one
+    /// dot, one or two underscores, or any number of dashes.
     private static func isPathPart(_ text: Substring) -> Bool {
         guard let first = text.utf8.first, let last = text.utf8.last, isPlain(first), isPlain(last) else {
             return false

@@ -28,7 +28,7 @@ package enum NameHash {
         }.joined()
     }
 
-    /// Whole blocks of 64 bytes: the message, one bit, zeros, and the message's length in bits.
+    /// Pads the message to whole blocks of 64 bytes with a 1 bit, zeros, and its length in bits.
     private static func padded(_ message: [UInt8]) -> [UInt8] {
         var bytes = message + [0x80]
         bytes += [UInt8](repeating: 0, count: (120 - bytes.count % 64) % 64)
@@ -39,6 +39,7 @@ package enum NameHash {
         return bytes
     }
 
+    /// Rotates a word to the right.
     private static func turned(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }
 
     private static func mix(_ block: ArraySlice<UInt8>, into state: inout [UInt32]) {

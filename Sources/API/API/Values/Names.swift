@@ -43,7 +43,7 @@ package enum Names {
         return problems
     }
 
-    /// A label or annotation key: `name` or `prefix/name`.
+    /// Checks a label or annotation key: `name` or `prefix/name`.
     package static func qualifiedName(_ text: String) -> [String] {
         var problems: [String] = []
         let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
@@ -102,7 +102,7 @@ package enum Names {
         return ["/", "%"].filter { name.contains($0) }.map { "may not contain '\($0)'" }
     }
 
-    /// Keys of ConfigMaps and Secrets.
+    /// Checks a key of a ConfigMap or Secret.
     package static func configMapKey(_ key: String) -> [String] {
         var problems: [String] = []
         if key.utf8.count > subdomainLengthMax { problems.append(tooLong(subdomainLengthMax)) }
@@ -128,7 +128,7 @@ package enum Names {
             ? [] : ["a valid environment variable name must consist only of printable ASCII characters other than '='"]
     }
 
-    /// Port names (IANA service names).
+    /// Checks a port name (an IANA service name).
     package static func portName(_ name: String) -> [String] {
         var problems: [String] = []
         if name.utf8.count > 15 { problems.append(tooLong(15)) }

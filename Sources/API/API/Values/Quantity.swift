@@ -4,7 +4,7 @@
 
 /// A quantity.
 package struct Quantity: Sendable {
-    /// The family of suffixes.
+    /// The family of suffixes: decimal (`k`, `M`), binary (`Ki`, `Mi`) or exponent (`e3`).
     package enum Format: Sendable, Hashable { case decimal, binary, exponent }
 
     /// The amount in billionths.
@@ -35,7 +35,7 @@ package struct Quantity: Sendable {
         do throws(QuantityError) { self = try Quantity(parsing: text) } catch { return nil }
     }
 
-    /// A JSON string or number; nil for everything else.
+    /// Reads a JSON string or number; nil for any other value.
     package init?(_ json: JSON?) {
         switch json {
         case .string(let text): self.init(text)
@@ -153,7 +153,8 @@ extension Quantity {
     ]
     private static let binaries = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
 
-    /// Billionths of `digits` × suffix, rounded up, saturated.
+    /// Returns the number in billionths, rounded up and limited to `nanoMax`. `digits` has all digits without the
+    /// decimal point, and the last `fractionDigits` of them are the fraction.
     private static func scaled(
         _ digits: [UInt8], fractionDigits: Int, by suffix: Suffix
     ) throws(QuantityError)
@@ -164,7 +165,8 @@ extension Quantity {
         var value: Int128 = 0
         var hasRest = false
         for (index, digit) in digits.enumerated() {
-            // Digits that fall below 1e-9 only decide the rounding; binary suffixes keep them, since they multiply.
+            // Digits below 1e-9 only decide the rounding. With a binary suffix they are kept, because the
+            // multiplication can make them significant.
             let isBelow = suffix.format != .binary && digits.count - index <= -power
             if isBelow || value > nanoMax {
                 hasRest = hasRest || digit != 0

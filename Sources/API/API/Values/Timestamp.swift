@@ -34,6 +34,7 @@ package enum Timestamp {
     }
 
     static func parts(utf8 bytes: UnsafeBufferPointer<UInt8>) -> (seconds: Int64, nanoseconds: Int64)? {
+        // The bytes are ASCII: 45 is `-`, 58 is `:`, and 0x74 is `t`, which may also be upper case.
         guard (20...40).contains(bytes.count), bytes[4] == 45, bytes[7] == 45, bytes[10] | 0x20 == 0x74,
             bytes[13] == 58, bytes[16] == 58,
             let year = number(bytes, 0..<4), let month = number(bytes, 5..<7), let day = number(bytes, 8..<10),
@@ -45,7 +46,7 @@ package enum Timestamp {
         return (days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second - offset, nanoseconds)
     }
 
-    /// Text of whole seconds since 1970 with as many fractional digits as asked for (0 or 6).
+    /// Formats whole seconds since 1970, with six fractional digits if `microseconds` is given.
     package static func text(seconds: Int64, microseconds: Int64?) -> String {
         microseconds.map { "\(date(seconds)).\(padded($0, 6))Z" } ?? date(seconds) + "Z"
     }
@@ -143,7 +144,7 @@ extension Timestamp {
 
 // Ages.
 extension Timestamp {
-    /// Upstream's short form: `5s`, `3m20s`, `5h`, `2d3h`, `4y20d`.
+    /// Formats a duration in upstream's short form: `5s`, `3m20s`, `5h`, `2d3h`, `4y20d`.
     package static func humanDuration(_ seconds: Double) -> String {
         guard seconds.isFinite, abs(seconds) < 1e14, seconds >= -1 else { return "<invalid>" }
         let total = max(0, Int(seconds))
