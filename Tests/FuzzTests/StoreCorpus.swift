@@ -26,7 +26,9 @@ enum StoreCorpus {
         .expireSessions([ClientID(rawValue: 8)], idleMilliseconds: 9), .tick,
         .setMember(
             Member(id: PeerID(3), name: "m3", host: "10.0.0.3", port: 2380, clientURLs: ["https://10.0.0.3:2379"])),
-        .removeMember(PeerID(3)), .raiseVersion(1)
+        .removeMember(PeerID(3)), .raiseVersion(1),
+        .setAuth(AuthRecord(version: 1, isEnforced: true, bytes: [8, 1])),
+        .authorizedTxn(Txn(success: [.delete(key)]), auth: 1)
     ]
 
     static let proposals = commands.map { EntryFormat.encode(ClientProposal(id: id, command: $0)) }
@@ -165,7 +167,7 @@ enum MessageKind: CaseIterable {
 
 enum CommandKind: CaseIterable {
     case txn, compact, grantLease, revokeLease, keepAlive, expireLeases, openSession, expireSessions, tick, setMember
-    case removeMember, raiseVersion
+    case removeMember, raiseVersion, setAuth, authorizedTxn
 
     init(_ command: Command) {
         switch command {
@@ -181,6 +183,8 @@ enum CommandKind: CaseIterable {
         case .setMember: self = .setMember
         case .removeMember: self = .removeMember
         case .raiseVersion: self = .raiseVersion
+        case .setAuth: self = .setAuth
+        case .authorizedTxn: self = .authorizedTxn
         }
     }
 }

@@ -21,6 +21,10 @@ package enum Command: Hashable, Sendable {
     case removeMember(PeerID)
     /// Proposed by the leader: raises the entry format version, starting with this entry.
     case raiseVersion(UInt8)
+    /// Replaces the users and roles, if the record's version follows the current one.
+    case setAuth(AuthRecord)
+    /// A transaction that was permitted by this version of the users and roles; refused under any other version.
+    case authorizedTxn(Txn, auth: UInt64)
 }
 
 /// A command with the ID that deduplicates its retries.
@@ -41,9 +45,11 @@ package enum EntryFormat {
     package static let compressedValues: UInt8 = 2
     /// Masters encrypt values from this version on, if they are configured to.
     package static let encryptedValues: UInt8 = 3
+    /// `tern kv` can have users and roles from this version on: older members would not enforce them.
+    package static let auth: UInt8 = 4
     /// The newest version that this binary supports. A new kind of command needs a new version, and may be used only
     /// once that version is committed.
-    package static let newest: UInt8 = 3
+    package static let newest: UInt8 = 4
 
     /// The version of an entry's data; nil where it has none.
     package static func version(of entry: Entry) -> UInt8? { entry.kind == .normal ? entry.data.first : nil }
@@ -98,6 +104,8 @@ extension ByteWriter {
         case .setMember(let member): put(byte: 10); put(member)
         case .removeMember(let id): put(byte: 11); put(id.rawValue)
         case .raiseVersion(let version): put(byte: 12); put(byte: version)
+        case .setAuth(let record): put(byte: 13); put(auth: record)
+        case .authorizedTxn(let txn, let auth): put(byte: 14); put(txn); put(auth)
         }
     }
 }
@@ -123,6 +131,8 @@ extension ByteReader {
         case 10: return .setMember(try member())
         case 11: return .removeMember(PeerID(rawValue: try unsigned()))
         case 12: return .raiseVersion(try byte())
+        case 13: return .setAuth(try authRecord())
+        case 14: return .authorizedTxn(try txn(depth: 0), auth: try unsigned())
         default: throw DecodeError()
         }
     }

@@ -9,6 +9,10 @@ package struct KVView: Sendable {
     package var allowsCompressedValues = false
     /// Whether all members can read encrypted values.
     package var allowsEncryptedValues = false
+    /// Whether all members enforce users and roles.
+    package var allowsAuth = false
+    /// The users and roles; nil if there are none, and in a view of a past revision.
+    package var auth: AuthRecord?
     /// Decrypts values when they are read; nil if they are returned as stored.
     package var opener: (any ValueOpener)?
     var tree: OrderedTree

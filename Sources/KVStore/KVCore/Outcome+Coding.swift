@@ -72,6 +72,7 @@ extension ByteWriter {
         case .serialTooOld: put(byte: 13)
         case .tooManyLeases: put(byte: 14)
         case .tooManyMembers: put(byte: 15)
+        case .authChanged: put(byte: 16)
         }
     }
 }
@@ -147,6 +148,7 @@ extension ByteReader {
         case 13: return .serialTooOld
         case 14: return .tooManyLeases
         case 15: return .tooManyMembers
+        case 16: return .authChanged
         default: throw DecodeError()
         }
     }

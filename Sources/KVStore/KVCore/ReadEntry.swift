@@ -43,7 +43,7 @@ extension StateMachine {
         guard case .proposal(let proposal) = read.content, !read.entry.isFenced else { return 0 }
         switch proposal.command {
         // Nearly all transactions name their keys, and need no further estimate.
-        case .txn(let txn):
+        case .txn(let txn), .authorizedTxn(let txn, _):
             let keys = work(txn)
             return keys > 0 && TxnShape.check(txn) == nil ? keys : 0
         case .revokeLease(let id): return leases[id]?.keys.count ?? 0

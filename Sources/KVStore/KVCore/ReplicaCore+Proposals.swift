@@ -377,14 +377,17 @@ extension ReplicaCore {
 extension Command {
     /// The minimum entry format version that this command needs.
     var version: UInt8 {
-        if case .raiseVersion(let version) = self { return version }
-        return EntryFormat.oldest
+        switch self {
+        case .raiseVersion(let version): version
+        case .setAuth, .authorizedTxn: EntryFormat.auth
+        default: EntryFormat.oldest
+        }
     }
 
     /// Whether the command may grow the state.
     var grows: Bool {
         switch self {
-        case .txn(let txn): txn.grows
+        case .txn(let txn), .authorizedTxn(let txn, _): txn.grows
         case .grantLease: true
         default: false
         }

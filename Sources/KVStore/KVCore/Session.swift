@@ -52,6 +52,8 @@ package enum Refusal: Error, Hashable, Sendable {
     case tooManySessions
     case tooManyMembers
     case serialTooOld
+    /// The command was made under another version of the users and roles than the current one.
+    case authChanged
 }
 
 /// The executed serials of one client.

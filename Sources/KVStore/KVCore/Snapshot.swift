@@ -46,6 +46,7 @@ package struct SnapshotSource: Sendable {
         writer.put(byte: 1)
         writer.put(state.counters)
         if state.clusterVersion != EntryFormat.oldest { writer.put(byte: 7); writer.put(byte: state.clusterVersion) }
+        if let auth = state.auth { writer.put(byte: 8); writer.put(auth: auth) }
         for member in state.sortedMembers { writer.put(byte: 5); writer.put(member) }
     }
 
@@ -71,6 +72,7 @@ package struct SnapshotSink: Sendable {
     private var bytes = 0
     private var counters: StateCounters?
     private var clusterVersion = EntryFormat.oldest
+    private var auth: AuthRecord?
     private var records = OrderedTree()
     private var leases: [Lease] = []
     private var sessions: [Session] = []
@@ -93,6 +95,7 @@ package struct SnapshotSink: Sendable {
             case 5: members.append(try reader.member())
             case 6: history.join(try reader.revisionEvents())
             case 7: clusterVersion = try reader.byte()
+            case 8: auth = try reader.authRecord()
             default: throw DecodeError()
             }
         }
@@ -102,6 +105,7 @@ package struct SnapshotSink: Sendable {
     package func finish() -> StateMachine? {
         guard var counters, counters.isPossible else { return nil }
         counters.clusterVersion = clusterVersion
+        counters.auth = auth
         return StateMachine(
             counters: counters, records: records, leases: leases, sessions: sessions, members: members, history: history
         )
@@ -109,7 +113,7 @@ package struct SnapshotSink: Sendable {
 }
 
 extension ByteWriter {
-    /// All but the cluster's version.
+    /// All but the cluster's version and the users.
     package mutating func put(_ counters: StateCounters) {
         put(counters.applied)
         put(counters.revision.rawValue)

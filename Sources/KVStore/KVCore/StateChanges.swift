@@ -21,13 +21,14 @@ package struct StateChanges: Sendable {
     package init() {}
 }
 
-/// The scalar fields of the state.
+/// The fields of the state that are written whole with every batch.
 package struct StateCounters: Hashable, Sendable {
     package var applied = EntryID.zero
     package var revision = Revision(1)
     package var compactRevision = Revision.zero
     package var logTime: Int64 = 0
     package var clusterVersion = EntryFormat.oldest
+    package var auth: AuthRecord?
     package init() {}
 
     /// The highest valid revision, which no real store reaches.
@@ -48,6 +49,7 @@ extension StateMachine {
         counters.compactRevision = compactRevision
         counters.logTime = logTime
         counters.clusterVersion = clusterVersion
+        counters.auth = auth
         return counters
     }
 
@@ -91,6 +93,7 @@ extension StateMachine {
         compactRevision = counters.compactRevision
         logTime = counters.logTime
         clusterVersion = counters.clusterVersion
+        auth = counters.auth
         for lease in leases { self.leases.set(lease) }
         for session in sessions { self.sessions.set(session) }
         for member in members { self.members[member.id] = member }

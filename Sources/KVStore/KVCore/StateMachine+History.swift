@@ -9,13 +9,14 @@ extension StateMachine {
     /// The current state with its recent history.
     package var snapshot: StoreSnapshot { StoreSnapshot(view: view, window: window) }
 
-    /// A hash of keys, leases, sessions, members, revisions and log time. Its parts are updated incrementally, so it
-    /// takes constant time.
+    /// A hash of keys, leases, sessions, members, users, revisions and log time. Its parts are updated incrementally,
+    /// so it takes constant time.
     package var stateHash: UInt64 {
         var hash = Hash64()
         for word in [recordsHash, leases.hash, sessions.hash, membersHash] { hash.add(word) }
         for word in [revision.rawValue, compactRevision.rawValue, logTime] { hash.add(UInt64(bitPattern: word)) }
         if clusterVersion != EntryFormat.oldest { hash.add(UInt64(clusterVersion)) }
+        if let auth { hash.add(auth.hash64) }
         return hash.value
     }
 }

@@ -27,6 +27,8 @@ package struct StateMachine: Sendable {
     package internal(set) var leases = LeaseTable()
     package internal(set) var sessions = SessionTable()
     package internal(set) var members: [PeerID: Member] = [:]
+    /// The users and roles; nil if the store never had any.
+    package internal(set) var auth: AuthRecord?
     package internal(set) var window = EventWindow(floor: Revision(1))
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
@@ -46,6 +48,8 @@ package struct StateMachine: Sendable {
         var view = KVView(revision: revision, compactRevision: compactRevision, tree: tree)
         view.allowsCompressedValues = clusterVersion >= EntryFormat.compressedValues
         view.allowsEncryptedValues = clusterVersion >= EntryFormat.encryptedValues
+        view.allowsAuth = clusterVersion >= EntryFormat.auth
+        view.auth = auth
         return view
     }
 
@@ -97,7 +101,10 @@ package struct StateMachine: Sendable {
 
     private mutating func perform(_ command: Command, _ change: inout Change, seed: LogIndex) -> Outcome {
         switch command {
-        case .txn(let txn): return transact(txn, &change)
+        case .txn(let txn): return auth?.isEnforced == true ? .refused(.authChanged) : transact(txn, &change)
+        case .authorizedTxn(let txn, let version):
+            return auth?.version == version ? transact(txn, &change) : .refused(.authChanged)
+        case .setAuth(let record): return set(record)
         case .compact(let target): return compact(to: target)
         case .grantLease(let lease, let ttl): return grant(lease, ttl, seed: seed.rawValue)
         case .revokeLease(let lease): return revoke(lease, &change)

@@ -193,7 +193,9 @@ extension ByteReader {
         counters.clusterVersion = try byte()
         let hash = try optional { (r: inout ByteReader) throws(DecodeError) in try r.fixed() }
         guard !isAtEnd else { return (counters, hash, nil) }
-        return (counters, hash, try optional { (r: inout ByteReader) throws(DecodeError) in try r.fixed() })
+        let cluster = try optional { (r: inout ByteReader) throws(DecodeError) in try r.fixed() }
+        if !isAtEnd { counters.auth = try authRecord() }
+        return (counters, hash, cluster)
     }
 }
 

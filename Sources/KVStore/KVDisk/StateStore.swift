@@ -27,7 +27,9 @@ package final class StateStore: Sendable {
     /// The format of the rows. In 1 the table of records was never behind the history; before 3 rows had no checksums;
     /// before 4 every revision was one row; before 5 the cluster was not stored.
     static let format: Int64 = 5
-    static let formats: ClosedRange<Int64> = 1...5
+    /// The format of a database with users and roles, which earlier programs must refuse.
+    static let formatWithAuth: Int64 = 6
+    static let formats: ClosedRange<Int64> = 1...6
     let database: Database
     let guarded = Mutex(Guarded())
     /// Free room within the database's file, as of the last write, left by deleted and compacted rows.
@@ -236,13 +238,15 @@ extension StateStore {
         writer.put(byte: counters.clusterVersion)
         writer.put(optional: hash) { $0.put(fixed: $1) }
         writer.put(optional: cluster) { $0.put(fixed: $1) }
+        if let auth = counters.auth { writer.put(auth: auth) }
+        let format = counters.auth == nil ? Self.format : Self.formatWithAuth
         var directory = ByteWriter()
         directory.put(list: members) { $0.put($1) }
         let peers = configuration.voters.isEmpty ? [] : configuration.encode()
         writer.put(fixed: Self.sum([writer.bytes, peers, directory.bytes]))
         try database.prepare(
             "INSERT OR REPLACE INTO meta(id, format, counters, configuration, members) "
-                + "VALUES(0, \(Self.format), ?1, ?2, ?3)"
+                + "VALUES(0, \(format), ?1, ?2, ?3)"
         ).bind(1, writer.bytes).bind(2, peers).bind(3, directory.bytes).run()
     }
 

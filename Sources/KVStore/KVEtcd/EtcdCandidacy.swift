@@ -99,10 +99,10 @@ extension EtcdService {
         }
     }
 
-    /// A transaction on behalf of a client's call of another kind.
+    /// A transaction on behalf of a client's call of another kind, which is permitted already.
     func transact(_ txn: Txn) async throws(GRPCStatus) -> TxnResult {
         try refuseReadOnly(txn)
-        return try await asking { () async throws(ProposeError) in try await replica.propose(txn) }
+        return try await transact(txn) { enforcedVersion }
     }
 
     /// Creates the candidate's key, or finds its existing one.
@@ -137,10 +137,11 @@ extension EtcdService {
             for _ in 0..<Self.withdrawalsMax {
                 let withdrawal = Txn(compares: [candidacy.isCurrent], success: [.delete(candidacy.key)])
                 do throws(ProposeError) {
-                    _ = try await replica.propose(withdrawal)
+                    _ = try await replica.propose(withdrawal, auth: enforcedVersion)
                     return
                 } catch {
                     switch error {
+                    case .refused(.authChanged): continue
                     case .stopped, .refused: return
                     default: break
                     }

@@ -46,7 +46,7 @@ extension EtcdFlags {
         peer-cert-allowed-cn peer-cert-allowed-hostname
         quota-backend-bytes disk-free-bytes-min auto-compaction-retention auto-compaction-mode log-level
         max-txn-ops max-request-bytes max-concurrent-streams tls-min-version tls-max-version cipher-suites
-        heartbeat-interval election-timeout
+        heartbeat-interval election-timeout auth-token-ttl
         """
     private static let takenSwitches = "client-cert-auth peer-client-cert-auth insecure-clients"
     private static let onByDefault = "enable-grpc-gateway"
@@ -57,7 +57,7 @@ extension EtcdFlags {
         max-learners grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
         raft-read-timeout raft-write-timeout self-signed-cert-validity
         logger log-outputs log-format log-rotation-config-json log-package-levels
-        bcrypt-cost auth-token-ttl v2-deprecation feature-gates
+        bcrypt-cost v2-deprecation feature-gates
         corrupt-check-time compact-hash-check-time compaction-batch-limit compaction-sleep-interval
         watch-progress-notify-interval warning-apply-duration warning-unary-request-duration
         bootstrap-defrag-threshold-megabytes snapshot-catchup-entries downgrade-check-time
@@ -87,7 +87,7 @@ extension EtcdFlags {
 
     private static let usualOnly: [(name: String, usual: [String], why: String)] = [
         ("host-whitelist", ["*"], "requests are accepted for any host name"),
-        ("auth-token", ["simple"], "users and roles are not supported: access is by client certificate")
+        ("auth-token", ["simple"], "members sign tokens with a secret of the cluster; JWT is not supported")
     ]
 
     private static let refused: [String: String] = [

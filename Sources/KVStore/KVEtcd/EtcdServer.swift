@@ -56,12 +56,15 @@ package final class EtcdServer: Sendable {
         let web = EtcdWeb(replica, version: configuration.version, metrics: registry)
         let service = EtcdService(replica, configuration, metrics: registry)
         let answers = HTTPClosureService { request, response in web.answer(PlainRequest(request, response)) }
-        let forClients: @Sendable (PlainRequest) -> Void = { request in
-            if configuration.gateway?.answer(request, by: service) != true { web.answer(request) }
+        let forClients: @Sendable (PlainRequest, String?) -> Void = { request, token in
+            let called: any GRPCService = token.map { AuthorizedService(service: service, token: $0) } ?? service
+            if configuration.gateway?.answer(request, by: called) != true { web.answer(request) }
         }
         // Client certificates are verified when the connection opens.
         let checked = HTTPClosureService { request, response in
-            guard let why = request.clientCertificateFailure else { return forClients(PlainRequest(request, response)) }
+            guard let why = request.clientCertificateFailure else {
+                return forClients(PlainRequest(request, response), request.header("authorization"))
+            }
             response.send(status: 401, headers: [], body: ByteBuffer(string: "\(why)\n"))
         }
         var plainSettings = HTTPServerConfiguration(host: "127.0.0.1", port: 0)
@@ -85,7 +88,7 @@ package final class EtcdServer: Sendable {
             settings.refused = { address, why in
                 logger.info("client refused", metadata: ["address": "\(address)", "why": "\(why)"])
             }
-            settings.plainRequest = forClients
+            settings.plainRequest = { forClients($0, nil) }
             settings.plainBytesMax = configuration.plainBytesMax
             return GRPCServer(configuration: settings, service: service, group: group)
         }

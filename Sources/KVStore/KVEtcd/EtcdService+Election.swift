@@ -9,11 +9,11 @@ import Raft
 extension EtcdService {
     func handleElection(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Campaign": unary(call, campaign)
-        case "Proclaim": unary(call, proclaim)
-        case "Leader": unary(call, electedLeader)
-        case "Observe": unary(call, observe)
-        case "Resign": unary(call, resign)
+        case "Campaign": guarded(call, campaign, needs: EtcdNeeds.candidate)
+        case "Proclaim": guarded(call, proclaim, needs: EtcdNeeds.leader)
+        case "Leader": guarded(call, electedLeader, needs: EtcdNeeds.observer)
+        case "Observe": guarded(call, observe, needs: EtcdNeeds.observer)
+        case "Resign": guarded(call, resign, needs: EtcdNeeds.leader)
         default: unknown(call)
         }
     }
@@ -120,12 +120,14 @@ extension EtcdService {
     /// call is closed.
     private func tell(_ prefix: Key, _ call: GRPCServerCall, _ gate: ChangeGate) async -> Bool {
         let view = replica.view()
+        guard mayObserve(prefix, call) else { return false }
         guard let leader = EtcdService.first(prefix, view) else {
             return await gate.next(.prefix(prefix), after: view.revision) != nil
         }
         call.send(answer(leader, view.revision))
         var told = view.revision
         while let events = await gate.next(KeyRange(leader.key), after: told) {
+            guard mayObserve(prefix, call) else { return false }
             // The client is too slow: it gets the latest value when it can take it.
             guard call.isWritable else { return await isWritableAgain(call) }
             for event in events {
@@ -135,6 +137,15 @@ extension EtcdService {
             }
             if events.isEmpty { return true }
         }
+        return false
+    }
+
+    /// Ends the call if the observer's permission has ended.
+    private func mayObserve(_ prefix: Key, _ call: GRPCServerCall) -> Bool {
+        guard let refused = refusal(call, AuthNeed(reads: [.prefix(prefix)]), replica.auth, ignoresAge: true) else {
+            return true
+        }
+        call.finish(refused)
         return false
     }
 

@@ -38,12 +38,26 @@ extension EtcdService {
     }
 
     /// Passes the store, now or at a revision, to `body`, on the call's event loop when it had to be fetched; ends the
-    /// call when it cannot be read.
+    /// call when it cannot be read, or the caller may not read the range.
     func view(
         _ call: GRPCServerCall, at revision: Revision?, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
     ) {
         guard !replica.isQuarantined else { return call.finish(EtcdStatus.corrupt) }
-        guard let revision else { return body(replica.view()) }
+        let present = replica.view()
+        guard let revision else {
+            return whenPermitted(call, AuthNeed(reads: [range]), present.auth) { body(present) }
+        }
+        whenPermitted(call, AuthNeed(reads: [range]), present.auth) { [self] in
+            pastView(call, at: revision, range) { [self] view in
+                // The state may have been replaced meanwhile.
+                whenPermitted(call, AuthNeed(reads: [range]), replica.auth) { body(view) }
+            }
+        }
+    }
+
+    private func pastView(
+        _ call: GRPCServerCall, at revision: Revision, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
+    ) {
         // Undoes all later changes.
         ReadPool.run(call, visiting: .max) { [self] in
             replica.view(at: revision, range) { result in
@@ -123,37 +137,52 @@ extension EtcdService {
             if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
             call.eventLoop.execute { [self] in
                 let view = replica.view()
-                do throws(Refusal) {
-                    let read = try ReadTxn(txn, in: view)
-                    let tell: @Sendable (TxnResult) -> Void = { [self] result in
-                        call.reply(ProtobufWriter.response(header(view.revision)) { $0.txn(result) })
-                    }
-                    guard read.visited <= ReadPool.lightMax else {
-                        return ReadPool.run(call, visiting: read.visited) { tell(read.run()) }
-                    }
-                    let result = read.run()
-                    ReadPool.run(call, visiting: result.weight) { tell(result) }
-                } catch { call.finish(EtcdStatus.status(error)) }
+                whenPermitted(call, AuthNeed(txn), view.auth) { [self] in read(call, txn, in: view) }
             }
         }
+    }
+
+    private func read(_ call: GRPCServerCall, _ txn: Txn, in view: KVView) {
+        do throws(Refusal) {
+            let read = try ReadTxn(txn, in: view)
+            let tell: @Sendable (TxnResult) -> Void = { [self] result in
+                call.reply(ProtobufWriter.response(header(view.revision)) { $0.txn(result) })
+            }
+            guard read.visited <= ReadPool.lightMax else {
+                return ReadPool.run(call, visiting: read.visited) { tell(read.run()) }
+            }
+            let result = read.run()
+            ReadPool.run(call, visiting: result.weight) { tell(result) }
+        } catch { call.finish(EtcdStatus.status(error)) }
     }
 
     private func bound(_ message: [UInt8]) throws(GRPCStatus) {
         guard message.count <= configuration.requestBytesMax else { throw EtcdStatus.tooLarge }
     }
 
-    private func propose(
-        _ call: GRPCServerCall, _ txn: Txn, _ body: @escaping @Sendable (inout ProtobufWriter, TxnResult) -> Void
-    ) throws(GRPCStatus) {
+    private typealias TxnAnswer = @Sendable (inout ProtobufWriter, TxnResult) -> Void
+
+    private func propose(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping TxnAnswer) throws(GRPCStatus) {
         try refuseReadOnly(txn)
+        guard users == nil || enforcedVersion == nil else { return proposeIfPermitted(call, txn, body) }
         replica.propose(txn, fence: nil) { [self] result in
             switch result {
-            case .success(let result):
-                ReadPool.run(call, visiting: result.weight, isDone: true) { [self] in
-                    call.reply(ProtobufWriter.response(header(result.revision)) { body(&$0, result) })
-                }
+            case .success(let result): reply(call, result, body)
+            case .failure(.refused(.authChanged)): proposeIfPermitted(call, txn, body)
             case .failure(let error): call.finish(EtcdStatus.status(error))
             }
+        }
+    }
+
+    private func proposeIfPermitted(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping TxnAnswer) {
+        Task { [self] in
+            do throws(GRPCStatus) { reply(call, try await transact(txn, for: call), body) } catch { call.finish(error) }
+        }
+    }
+
+    private func reply(_ call: GRPCServerCall, _ result: TxnResult, _ body: @escaping TxnAnswer) {
+        ReadPool.run(call, visiting: result.weight, isDone: true) { [self] in
+            call.reply(ProtobufWriter.response(header(result.revision)) { body(&$0, result) })
         }
     }
 

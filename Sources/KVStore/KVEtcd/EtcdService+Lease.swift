@@ -59,6 +59,10 @@ extension EtcdService {
     }
 
     private func renew(_ call: GRPCServerCall, _ id: LeaseID) async {
+        // Clients renew for days on one stream and reopen it with their first token, so its age does not count.
+        do throws(GRPCStatus) { try await permit(call, AuthNeed(), ignoresAge: true) } catch {
+            return call.finish(error)
+        }
         var seconds: Int64 = 0
         do throws(ProposeError) { seconds = try await replica.keepAlive(id) } catch {
             guard error == .refused(.leaseNotFound) else { return call.finish(EtcdStatus.status(error)) }

@@ -8,8 +8,8 @@ import Raft
 extension EtcdService {
     func handleLock(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Lock": unary(call, lock)
-        case "Unlock": unary(call, unlock)
+        case "Lock": guarded(call, lock, needs: EtcdNeeds.candidate)
+        case "Unlock": guarded(call, unlock, needs: EtcdNeeds.unlock)
         default: unknown(call)
         }
     }

@@ -51,6 +51,8 @@ extension EtcdService {
         }
         Task { [self] in
             guard let export = await replica.export() else { return call.finish(EtcdStatus.stopped) }
+            // The state may have been replaced since the call was permitted.
+            if let refused = refusal(call, .root, export.snapshot.view.auth) { return call.finish(refused) }
             NIOThreadPool.singleton.submit { [self] state in
                 guard case .active = state else { return call.finish(EtcdStatus.stopped) }
                 do {

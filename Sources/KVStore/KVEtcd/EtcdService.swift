@@ -45,6 +45,8 @@ package struct EtcdConfiguration: Sendable {
     var messageBytesMax: Int { requestBytesMax + (512 << 10) }
     /// Serves clients that do not speak gRPC. If nil, they get probes and metrics only.
     package var gateway: (any EtcdGateway)?
+    /// If nil, the store has no users and roles, and every client that can connect may make every call.
+    package var users: EtcdUserSettings?
     /// The size limit of a plain HTTP request. It is larger than `messageBytesMax`, because base64 adds a third.
     var plainBytesMax: Int { messageBytesMax * 3 / 2 }
 
@@ -55,6 +57,7 @@ package struct EtcdConfiguration: Sendable {
 package final class EtcdService: GRPCService {
     let replica: Replica
     let configuration: EtcdConfiguration
+    let users: EtcdUsers?
     let leaderWatch: LeaderWatch
     let snapshotSlots = SnapshotSlots()
     let eventBytes = EventBytes()
@@ -70,6 +73,7 @@ package final class EtcdService: GRPCService {
         calls = CallMetrics(metrics, isExtensive: configuration.measuresCalls)
         self.replica = replica
         self.configuration = configuration
+        users = configuration.users.map { EtcdUsers($0) }
         isWitness = replica.configuration.raft.isWitness
         leaderWatch = LeaderWatch(replica)
         healthWatch = HealthWatch(replica)
@@ -118,18 +122,18 @@ package final class EtcdService: GRPCService {
         case "Put": unary(call, put)
         case "DeleteRange": unary(call, delete)
         case "Txn": unary(call, txn)
-        case "Compact": unary(call, compact)
+        case "Compact": forRoot(call, compact)
         default: unknown(call)
         }
     }
 
     private func handleLease(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "LeaseGrant": unary(call, grant)
-        case "LeaseRevoke": unary(call, revoke)
+        case "LeaseGrant": guarded(call, catchesUp: false, grant, needs: EtcdNeeds.user)
+        case "LeaseRevoke": guarded(call, revoke, needs: EtcdNeeds.revoke)
         case "LeaseKeepAlive": keepAlive(call)
-        case "LeaseTimeToLive": unary(call, timeToLive)
-        case "LeaseLeases": unary(call, leases)
+        case "LeaseTimeToLive": guarded(call, timeToLive, needs: EtcdNeeds.timeToLive)
+        case "LeaseLeases": guarded(call, leases, needs: EtcdNeeds.user)
         default: unknown(call)
         }
     }
@@ -137,10 +141,10 @@ package final class EtcdService: GRPCService {
     private func handleCluster(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "MemberList": unary(call, memberList)
-        case "MemberAdd": unary(call, memberAdd)
-        case "MemberUpdate": unary(call, memberUpdate)
-        case "MemberRemove": unary(call, memberRemove)
-        case "MemberPromote": unary(call, memberPromote)
+        case "MemberAdd": forRoot(call, memberAdd)
+        case "MemberUpdate": forRoot(call, memberUpdate)
+        case "MemberRemove": forRoot(call, memberRemove)
+        case "MemberPromote": forRoot(call, memberPromote)
         default: unknown(call)
         }
     }
@@ -149,22 +153,13 @@ package final class EtcdService: GRPCService {
         switch method {
         case "Status": unary(call, status)
         case "Alarm": unary(call, alarm)
-        case "Defragment": unary(call, nothing)
-        case "Hash": unary(call, hash)
-        case "HashKV": unary(call, hashKV)
-        case "Snapshot": unary(call, snapshot)
-        case "MoveLeader": unary(call, moveLeader)
+        case "Defragment": forRoot(call, catchesUp: false, nothing)
+        case "Hash": forRoot(call, catchesUp: false, hash)
+        case "HashKV": forRoot(call, catchesUp: false, hashKV)
+        case "Snapshot": forRoot(call, catchesUp: false, snapshot)
+        case "MoveLeader": forRoot(call, catchesUp: false, moveLeader)
         case "Downgrade": unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.noDowngrade }
         default: unknown(call)
-        }
-    }
-
-    /// Serves etcd's Auth service. There are no users, so reads get an empty answer and changes are refused.
-    private func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
-        switch method {
-        case "AuthStatus", "AuthDisable", "UserList", "RoleList": unary(call, nothing)
-        case "Authenticate": unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.authNotEnabled }
-        default: unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.noAuth }
         }
     }
 

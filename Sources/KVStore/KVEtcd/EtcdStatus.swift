@@ -52,6 +52,27 @@ enum EtcdStatus {
     /// The client is gone and gets no answer.
     static let cancelled = GRPCStatus(.cancelled)
 
+    // Errors of users and roles.
+    static let denied = GRPCStatus(.permissionDenied, "etcdserver: permission denied")
+    static let invalidToken = GRPCStatus(.unauthenticated, "etcdserver: invalid auth token")
+    static let authFailed = invalid("authentication failed, invalid user ID or password")
+    static let authChanged = invalid("revision of auth store is old")
+    static let userEmpty = invalid("user name is empty")
+    static let roleEmpty = invalid("role name is empty")
+    static let permissionNotGiven = invalid("permission not given")
+    static let invalidManagement = invalid("invalid auth management")
+    static let userExists = precondition("user name already exists")
+    static let userNotFound = precondition("user name not found")
+    static let roleExists = precondition("role name already exists")
+    static let roleNotFound = precondition("role name not found")
+    static let roleNotGranted = precondition("role is not granted to the user")
+    static let permissionNotGranted = precondition("permission is not granted to the role")
+    static let noRootUser = precondition("root user does not exist")
+    static let noRootRole = precondition("root user does not have root role")
+    static let notCapable = precondition("users and roles need every member to run a version that supports them")
+    static let tooManyUsers = exhausted("users and roles take too much space")
+    static let noHashedPassword = unsupported("hashed passwords are not accepted")
+
     // Errors of locks and elections. etcd gives them no specific code.
     static let sessionExpired = GRPCStatus(.unknown, "mutex: session is expired")
     static let notElected = GRPCStatus(.unknown, "election: not leader")
@@ -61,6 +82,7 @@ enum EtcdStatus {
     // These end a whole Watch stream; clients then resume every watch.
     static let slowWatcher = unavailable("watcher is too slow")
     static let stateReplaced = unavailable("the member's state was replaced")
+    static let permissionEnded = unavailable("the permission of a watch has ended")
     static let unreadablePast = unavailable("the past cannot be read from this member's disk now")
 
     // The reasons for cancelling a single watch: sent within the stream, without a code.
@@ -87,6 +109,14 @@ enum EtcdStatus {
 
     static func malformed(_ error: ProtobufError) -> GRPCStatus {
         GRPCStatus(.internal, "grpc: error unmarshalling request: \(error)")
+    }
+
+    static func hashFailed(_ error: any Error) -> GRPCStatus { GRPCStatus(.internal, "password hash: \(error)") }
+
+    /// A refusal as the reason of a cancelled watch. etcd's clients compare it with this text.
+    static func watchReason(_ status: GRPCStatus) -> String {
+        let code = "\(status.code)"
+        return "rpc error: code = \(code.prefix(1).uppercased())\(code.dropFirst()) desc = \(status.message)"
     }
 
     static func unknownMethod(_ path: String) -> GRPCStatus { GRPCStatus(.unimplemented, "unknown method \(path)") }
@@ -118,7 +148,24 @@ enum EtcdStatus {
         case .emptyKey: emptyKey
         case .tooManyOperations, .nestedTooDeep: tooManyOperations
         case .tooManyLeases, .tooManySessions, .tooManyMembers: tooManyRequests
+        case .authChanged: authChanged
         case .malformed, .unsupportedVersion, .sessionExpired, .serialTooOld: timeout
+        }
+    }
+
+    static func status(_ refusal: AuthRefusal) -> GRPCStatus {
+        switch refusal {
+        case .userEmpty: userEmpty
+        case .userExists: userExists
+        case .userNotFound: userNotFound
+        case .roleEmpty: roleEmpty
+        case .roleExists: roleExists
+        case .roleNotFound: roleNotFound
+        case .roleNotGranted: roleNotGranted
+        case .permissionNotGranted: permissionNotGranted
+        case .noRootUser: noRootUser
+        case .noRootRole: noRootRole
+        case .invalidManagement: invalidManagement
         }
     }
 

@@ -10,7 +10,7 @@ package enum EtcdWatchRequest {
     case progress
 
     /// A requested watch.
-    package struct Create {
+    package struct Create: Sendable {
         var range = KeyRange.all
         var start: Int64 = 0
         var wantsProgress = false

@@ -25,6 +25,8 @@ final class EtcdWatchStream: Sendable {
         var id: WatchID?
         /// All changes up to the present were delivered.
         var isSynced = false
+        /// The version of the users and roles that last permitted a delivery.
+        var auth: UInt64?
     }
     private struct State {
         var watches: [Int64: Watch] = [:]
@@ -62,6 +64,8 @@ final class EtcdWatchStream: Sendable {
     private let service: EtcdService
     private let call: GRPCServerCall
     private let state = Mutex(State())
+    /// The stream's token was accepted once. It stays valid for the stream, which clients keep for days.
+    private let wasPermitted = Atomic<Bool>(false)
 
     init(_ service: EtcdService, _ call: GRPCServerCall) {
         self.service = service
@@ -87,7 +91,7 @@ final class EtcdWatchStream: Sendable {
 
     private func receive(_ message: [UInt8]) throws(GRPCStatus) {
         switch try EtcdWatchRequest(message) {
-        case .create(let wish): create(wish)
+        case .create(let wish): admit(wish)
         case .cancel(let id): cancel(id)
         case .progress: progress()
         case nil: return
@@ -98,6 +102,31 @@ final class EtcdWatchStream: Sendable {
 // MARK: Requests
 
 extension EtcdWatchStream {
+    /// Creates the watch if the client may read its range. Later requests wait while a refusal is checked again, so
+    /// that the answers keep their order.
+    private func admit(_ wish: EtcdWatchRequest.Create) {
+        guard let record = service.replica.auth, record.isEnforced else { return create(wish) }
+        let need = AuthNeed(reads: [wish.range])
+        let ignoresAge = wasPermitted.load(ordering: .relaxed)
+        guard service.refusal(call, need, record, ignoresAge: ignoresAge) != nil else {
+            wasPermitted.store(true, ordering: .relaxed)
+            return create(wish)
+        }
+        call.pauseReading()
+        service.replica.barrier { [self] result in
+            call.eventLoop.execute { [self] in
+                if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
+                if let refused = service.refusal(call, need, service.replica.auth, ignoresAge: ignoresAge) {
+                    refuse(EtcdStatus.watchReason(refused))
+                } else {
+                    wasPermitted.store(true, ordering: .relaxed)
+                    create(wish)
+                }
+                call.onWritable { [call] in call.resumeReading() }
+            }
+        }
+    }
+
     private func create(_ wish: EtcdWatchRequest.Create) {
         guard !wish.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
         let ticket: Ticket
@@ -193,6 +222,7 @@ extension EtcdWatchStream {
         case .events(let revision, let all):
             let events = wish.wantsAll ? all : all.filter { $0.kind == .put ? !wish.noPut : !wish.noDelete }
             guard !events.isEmpty else { return }
+            guard isStillPermitted(ticket, wish) else { return call.finish(EtcdStatus.permissionEnded) }
             guard call.pendingBytes < Self.backlogBytesMax else { return call.finish(EtcdStatus.slowWatcher) }
             send(events, revision, ticket, wish)
         case .progress(let revision):
@@ -207,6 +237,19 @@ extension EtcdWatchStream {
         case .ended(.stopped): call.finish(EtcdStatus.stopped)
         case .ended(.unreadable): call.finish(EtcdStatus.unreadablePast)
         }
+    }
+
+    /// Checks the watch again if users or roles have changed since its last delivery.
+    private func isStillPermitted(_ ticket: Ticket, _ wish: EtcdWatchRequest.Create) -> Bool {
+        guard service.users != nil, let record = service.replica.auth, record.isEnforced else { return true }
+        guard state.withLock({ $0.isOpen(ticket) && $0.watches[ticket.id]?.auth != record.version }) else {
+            return true
+        }
+        guard service.refusal(call, AuthNeed(reads: [wish.range]), record, ignoresAge: true) == nil else {
+            return false
+        }
+        whileOpen(ticket) { state in state.watches[ticket.id]?.auth = record.version }
+        return true
     }
 
     private func end(_ ticket: Ticket, _ reason: String, compacted: Revision = .zero) {

@@ -5,7 +5,7 @@ import KVCore
 import Raft
 
 extension Replica {
-    func proposeWithPast(_ txn: Txn, fence: Term?) async -> Result<TxnResult, ProposeError> {
+    func proposeWithPast(_ txn: Txn, fence: Term?, auth: UInt64?) async -> Result<TxnResult, ProposeError> {
         do throws(ProposeError) {
             let requests = txn.pastRanges
             if requests.contains(where: { $0.revision ?? .zero > view().revision }) { try await barrier() }
@@ -13,7 +13,7 @@ extension Replica {
             for request in requests where answers[request] == nil { answers[request] = try await past(request) }
             let result = await withUnsafeContinuation {
                 (waiting: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
-                proposeWhole(txn, fence: fence) { waiting.resume(returning: $0) }
+                proposeWhole(txn, fence: fence, auth: auth) { waiting.resume(returning: $0) }
             }
             var missing: [RangeRequest] = []
             let filled = txn.filled(try result.get(), answers, missing: &missing)

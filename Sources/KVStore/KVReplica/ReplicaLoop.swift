@@ -17,6 +17,8 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Inputs from the mailbox that wait for the next rounds.
     var waiting: ArraySlice<ReplicaInput> = []
     let published: Mutex<Published>
+    /// The users and roles of the published state. Writers read them here, so that they never wait for `published`.
+    let auth = Mutex<AuthRecord?>(nil)
     let status: Mutex<ReplicaStatus>
     let figures = ReplicaFigures()
     var core: ReplicaCore
@@ -342,6 +344,7 @@ extension ReplicaLoop {
         if let index = output.compactLog { logWriter?.compact(to: index) }
         if output.hasNewState {
             let snapshot = look { $0.snapshot }
+            if let record = snapshot.view.auth { auth.withLock { $0 = record } }
             published.withLock { $0.publish(snapshot) }
         }
         if core.statesInstalled != statesInstalled { forgetPastViews() }

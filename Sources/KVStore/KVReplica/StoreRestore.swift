@@ -11,8 +11,10 @@ package struct NewStore: Sendable {
     package var records: OrderedTree
     package var leases: [Lease]
     package var revision: Revision
+    package var auth: AuthRecord?
 
-    package init(records: OrderedTree, leases: [Lease], revision: Revision) {
+    package init(records: OrderedTree, leases: [Lease], revision: Revision, auth: AuthRecord? = nil) {
+        self.auth = auth
         self.records = records
         self.leases = leases
         self.revision = revision
@@ -34,6 +36,8 @@ package struct NewStore: Sendable {
         counters.applied = EntryID(index: LogIndex(1), term: Term(1))
         counters.revision = revision
         counters.compactRevision = revision
+        counters.auth = auth
+        if auth != nil { counters.clusterVersion = EntryFormat.auth }
         let isWitness = witness == me
         let configuration = Configuration(voters: members.map(\.id), witness: witness)
         guard witness == nil || configuration.dataVoters.count >= Configuration.dataVotersMin else {
@@ -118,7 +122,6 @@ package struct StoppedStore: Sendable {
         let leases = machine.leases.sorted.map { lease in
             Lease(id: lease.id, ttlMilliseconds: lease.ttlMilliseconds, deadline: lease.ttlMilliseconds)
         }
-        return NewStore(
-            records: records, leases: leases, revision: Revision(revision))
+        return NewStore(records: records, leases: leases, revision: Revision(revision), auth: machine.auth)
     }
 }

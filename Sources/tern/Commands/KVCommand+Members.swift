@@ -33,6 +33,7 @@ extension KVCommand {
             dataDirectory: folder, id: me.id, name: name, clusterID: numbers.cluster, initialPeers: numbers.peers,
             listenHost: peer.host == "localhost" ? "127.0.0.1" : peer.host, listenPort: peer.port,
             tls: try peerTLS(isSecure: peer.isSecure), logger: logger)
+        configuration.versionWanted = EntryFormat.auth
         // A joining member gets the IDs of the cluster and its members from the running members.
         configuration.configuredClusterID = fnv64(initialClusterToken)
         configuration.joins = initialClusterState == "existing"

@@ -53,6 +53,7 @@ struct KVCommand: AsyncParsableCommand {
     @Option(help: "The key of --cert-file.") var keyFile: String?
     @Option(help: "Authority of clients' certificates; with it they must show one.") var trustedCaFile: String?
     @Flag(help: "Clients must show a certificate.") var clientCertAuth = false
+    @Option(help: "Seconds after which a user's token ends if it is not used.") var authTokenTtl: UInt32 = 300
     @Option(help: "The certificate that other members see.") var peerCertFile: String?
     @Option(help: "The key of --peer-cert-file.") var peerKeyFile: String?
     @Option(help: "Authority of members' certificates.") var peerTrustedCaFile: String?
@@ -116,6 +117,7 @@ struct KVCommand: AsyncParsableCommand {
         var settings = EtcdConfiguration(clusterID: replica.configuration.clusterID)
         settings.measuresCalls = try measuresCalls()
         try limit(&settings)
+        settings.users = try userSettings()
         if enableGrpcGateway { settings.gateway = JSONGateway() }
         settings.advertisedURLs = (advertiseClientUrls ?? listenClientUrls).split(separator: ",").map(String.init)
         settings.peerScheme = listenPeerUrls.hasPrefix("https://") ? "https" : "http"
@@ -186,6 +188,14 @@ struct KVCommand: AsyncParsableCommand {
     static let requestBytesMax = 7 << 20
     /// The limit on the streams of one connection. It bounds memory, and is far above the need of any client.
     static let streamsMax = 100_000
+
+    private func userSettings() throws -> EtcdUserSettings {
+        guard authTokenTtl > 0 else { throw ValidationError("--auth-token-ttl is at least 1") }
+        var users = EtcdUserSettings()
+        users.tokenSeconds = Int64(authTokenTtl)
+        users.trustsCommonNames = clientCertAuth
+        return users
+    }
 
     private func tlsRules() throws -> TLSRules {
         try TLSRules(minimum: tlsMinVersion, maximum: tlsMaxVersion, suites: cipherSuites)

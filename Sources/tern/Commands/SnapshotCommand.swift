@@ -6,6 +6,7 @@ import KVCore
 import KVEtcd
 import KVReplica
 import Master
+import NetPKI
 import Raft
 import Worker
 
@@ -55,9 +56,12 @@ struct SnapshotCommand: AsyncParsableCommand {
         @Option(help: "The keys as they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at:
             String?
         @Flag(help: "Accept a file without a trailing checksum, such as a copied database.") var skipHashCheck = false
+        @Option(help: "A file whose first line becomes the password of the user root. The same for every member.")
+        var rootPasswordFile: String?
 
         func run() async throws {
-            let contents = try SnapshotContents(path: file, target: try target(), isChecked: !skipHashCheck)
+            var contents = try SnapshotContents(path: file, target: try target(), isChecked: !skipHashCheck)
+            let locked = try contents.adoptUsers(rootPassword: try rootPassword())
             let cluster = try new.cluster(of: contents.digest, contents.target)
             let store = contents.begin(after: new.bumpRevision)
             try store.write(
@@ -65,9 +69,22 @@ struct SnapshotCommand: AsyncParsableCommand {
                 witness: cluster.witness)
             say("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
             say("cluster \(String(cluster.number, radix: 16)), member \(new.name) in \(dataDir)")
+            if store.auth != nil { say("restored \(contents.auth.summary)") }
+            if !locked.isEmpty {
+                say(
+                    "warning: tern cannot verify etcd's password hashes; these users cannot log in with a password "
+                        + "until 'etcdctl user passwd' sets a new one: \(locked.map(\.text).joined(separator: ", "))")
+            }
             if ForeignStore.isForeign(count: { contents.records.count($0) }) {
                 say("note: \(ForeignStore.explanation)")
             }
+        }
+
+        private func rootPassword() throws -> [UInt8]? {
+            guard let rootPasswordFile else { return nil }
+            let line = try PrivateFile.read(rootPasswordFile).prefix { !$0.isNewline }
+            guard !line.isEmpty else { throw ValidationError("--root-password-file: its first line is empty") }
+            return Array(line.utf8)
         }
 
         private func target() throws -> SnapshotTarget { try SnapshotTarget(at: at, revision: revision) }
@@ -85,6 +102,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             say("revisions \(contents.compactRevision) to \(contents.revision)")
             say("keys      \(contents.records.count), \(contents.versionCount) versions, \(contents.bytes) bytes")
             say("leases    \(contents.leases.count)")
+            if !contents.auth.isEmpty { say("auth      \(contents.auth.summary)") }
             for member in contents.members { say("member    \(member)") }
             if let first = contents.times.first, let last = contents.times.last {
                 say("times     \(UnixTime.text(first.unixMilliseconds)) to \(UnixTime.text(last.unixMilliseconds))")
@@ -96,6 +114,12 @@ struct SnapshotCommand: AsyncParsableCommand {
                 return true
             }
         }
+    }
+}
+
+extension AuthTable {
+    fileprivate var summary: String {
+        "\(users.count) users and \(roles.count) roles, authentication \(isEnabled ? "enabled" : "disabled")"
     }
 }
 

@@ -17,6 +17,8 @@ package struct SnapshotContents: Sendable {
     package var target = Revision(1)
     package var records = OrderedTree()
     package var leases: [Lease] = []
+    /// The users and roles when the snapshot was saved, whatever the revision of the keys.
+    package var auth = AuthTable()
     /// The members that the cluster had, as JSON.
     package var members: [String] = []
     /// The times of revisions; etcd's own files have none.
@@ -56,6 +58,7 @@ extension SnapshotContents {
             throw BoltError("revision \(target) was compacted: the file begins at \(compactRevision)")
         }
         try readLeases(file)
+        auth = try AuthTable(snapshot: file)
         try file.forEach("members") { _, value in
             members.append(String(decoding: value, as: UTF8.self))
             return true
@@ -202,6 +205,8 @@ extension SnapshotContents {
             }
             return true
         }
-        return NewStore(records: kept, leases: leases, revision: Revision(revision.rawValue + max(0, bump)))
+        return NewStore(
+            records: kept, leases: leases, revision: Revision(revision.rawValue + max(0, bump)),
+            auth: auth.isEmpty ? nil : auth.record(version: 1))
     }
 }

@@ -57,7 +57,9 @@ package struct SnapshotWriter {
     }
 
     private func compose(_ file: BoltWriter) throws -> BoltPlan {
-        for name in ["alarm", "auth", "authRoles", "authUsers", "cluster", "members_removed"] { try file.bucket(name) }
+        try file.bucket("alarm")
+        try AuthTable(export.snapshot.view.auth).write(to: file)
+        for name in ["cluster", "members_removed"] { try file.bucket(name) }
         try file.bucket("key") { file in
             try writeKept(to: file)
             try forEachChange { revision, place, event in

@@ -1,0 +1,177 @@
+// etcd's Auth service. A change reads the current users and roles, checks that the caller is an administrator, and
+// proposes the changed table as the successor of the one that it read. If another change came first, it starts over.
+// Passwords are hashed on the member that receives them, and never reach the log.
+import KVCore
+import KVReplica
+import NetGRPC
+import Protobuf
+
+extension EtcdService {
+    private typealias Edit = @Sendable (inout AuthTable) throws(AuthRefusal) -> Void
+
+    /// How long a change waits for all members to report that they support users and roles, as they do in the first
+    /// second of a new cluster.
+    private static let versionPatience = Duration.seconds(3)
+
+    func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
+        guard let users else { return handleWithoutUsers(call, method) }
+        unary(call) { [self] (call, message) throws(GRPCStatus) in
+            task(call) { [self] () async throws(GRPCStatus) in try await answer(call, method, message, users) }
+        }
+    }
+
+    /// A master has no users, so reads get an empty answer and changes are refused.
+    private func handleWithoutUsers(_ call: GRPCServerCall, _ method: Substring) {
+        switch method {
+        case "AuthStatus", "AuthDisable", "UserList", "RoleList": unary(call, nothing)
+        case "Authenticate": unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.authNotEnabled }
+        default: unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.noAuth }
+        }
+    }
+
+    private func answer(
+        _ call: GRPCServerCall, _ method: Substring, _ message: [UInt8], _ users: EtcdUsers
+    ) async throws(GRPCStatus) -> [UInt8] {
+        try await asking { () async throws(ProposeError) in try await replica.barrier() }
+        let table = try users.table(replica.auth)
+        let name = Key(try EtcdRequests.bytes(1, message))
+        switch method {
+        case "Authenticate": return try await authenticate(call, name, try EtcdRequests.bytes(2, message), users)
+        case "AuthStatus":
+            return ProtobufWriter.response(header()) { writer in
+                writer.bool(2, table.isEnabled)
+                writer.uint64(3, table.revision)
+            }
+        case "UserGet":
+            try requireRoot(call, table, users) { $0 == name }
+            guard let user = table.users[name] else { throw EtcdStatus.userNotFound }
+            return names(user.roles)
+        case "RoleGet":
+            try requireRoot(call, table, users) { table.users[$0]?.roles.contains(name) == true }
+            guard let granted = table.roles[name] else { throw EtcdStatus.roleNotFound }
+            let shown = name == AuthTable.root ? [AuthPermission(.readWrite, key: [], end: [0])] : granted
+            return ProtobufWriter.response(header()) { for permission in shown { $0.permission(2, permission) } }
+        case "UserList", "RoleList":
+            try requireRoot(call, table, users)
+            return names(method == "UserList" ? table.users.keys.sorted() : table.roles.keys.sorted())
+        default:
+            // Checked before the request is decoded, so that only administrators can have a password hashed.
+            try requireRoot(call, table, users)
+            let edit = try await edit(call, method, name, message, users)
+            try await change(users) { (table: inout AuthTable) throws(GRPCStatus) in
+                try requireRoot(call, table, users)
+                do throws(AuthRefusal) { try edit(&table) } catch { throw EtcdStatus.status(error) }
+            }
+            return ProtobufWriter.response(header())
+        }
+    }
+
+    private func names(_ names: [Key]) -> [UInt8] {
+        ProtobufWriter.response(header()) { for name in names { $0.field(2, bytes: name.bytes) } }
+    }
+
+    /// Throws unless authentication is disabled, or the caller has the role `root` or is an exception.
+    private func requireRoot(
+        _ call: GRPCServerCall, _ table: AuthTable, _ users: EtcdUsers, except: (Key) -> Bool = { _ in false }
+    ) throws(GRPCStatus) {
+        guard table.isEnabled else { return }
+        let user = try users.user(of: call, table)
+        guard table.isRoot(user) || except(user) else { throw EtcdStatus.denied }
+    }
+
+    /// The change that a request asks for. `name` is its first field: a user or a role.
+    private func edit(
+        _ call: GRPCServerCall, _ method: Substring, _ name: Key, _ message: [UInt8], _ users: EtcdUsers
+    ) async throws(GRPCStatus) -> Edit {
+        let second = try EtcdRequests.bytes(2, message)
+        let third = try EtcdRequests.bytes(3, message)
+        switch method {
+        case "AuthEnable": return { (table) throws(AuthRefusal) in try table.enable() }
+        case "AuthDisable": return { $0.disable() }
+        case "UserAdd":
+            guard try EtcdRequests.bytes(4, message).isEmpty else { throw EtcdStatus.noHashedPassword }
+            let hasNone = try EtcdRequests.numbers(third)[1] ?? 0 != 0
+            let user = AuthUser(password: hasNone ? [] : try await hash(second, call, users), hasNoPassword: hasNone)
+            return { (table) throws(AuthRefusal) in try table.addUser(name, user) }
+        case "UserChangePassword":
+            guard third.isEmpty else { throw EtcdStatus.noHashedPassword }
+            let hash = second.isEmpty ? [] : try await hash(second, call, users)
+            return { (table) throws(AuthRefusal) in try table.setPassword(of: name, hash) }
+        case "UserDelete": return { (table) throws(AuthRefusal) in try table.deleteUser(name) }
+        case "UserGrantRole": return { (table) throws(AuthRefusal) in try table.grantRole(Key(second), to: name) }
+        case "UserRevokeRole": return { (table) throws(AuthRefusal) in try table.revokeRole(Key(second), from: name) }
+        case "RoleAdd": return { (table) throws(AuthRefusal) in try table.addRole(name) }
+        case "RoleDelete": return { (table) throws(AuthRefusal) in try table.deleteRole(name) }
+        case "RoleGrantPermission":
+            guard try EtcdRequests.message(2, message) != nil else { throw EtcdStatus.permissionNotGiven }
+            let permission = try EtcdRequests.reading { () throws(ProtobufError) in
+                try AuthPermission(ProtobufReader(second))
+            }
+            return { (table) throws(AuthRefusal) in try table.grant(permission, to: name) }
+        case "RoleRevokePermission":
+            return { (table) throws(AuthRefusal) in try table.revoke(key: second, end: third, from: name) }
+        default: throw EtcdStatus.unknownMethod(call.path)
+        }
+    }
+
+    private func hash(
+        _ password: [UInt8], _ call: GRPCServerCall, _ users: EtcdUsers
+    ) async throws(GRPCStatus) -> [UInt8] {
+        try await users.hashing(for: call) { try PasswordHash(password, rounds: users.settings.passwordRounds).stored }
+    }
+
+    /// Replicates a change of the table, and returns the changed table.
+    @discardableResult
+    private func change(
+        _ users: EtcdUsers, _ edit: (inout AuthTable) throws(GRPCStatus) -> Void
+    ) async throws(GRPCStatus) -> AuthTable {
+        for _ in 0..<Self.authAttemptsMax {
+            let old = replica.auth
+            let before = try users.table(old)
+            var table = before
+            try edit(&table)
+            guard table != before else { return table }
+            let record = table.record(version: (old?.version ?? 0) &+ 1)
+            guard record.bytes.count <= AuthRecord.bytesMax else { throw EtcdStatus.tooManyUsers }
+            try await awaitVersion()
+            do throws(ProposeError) {
+                try await replica.setAuth(record)
+                return table
+            } catch {
+                guard error == .refused(.authChanged) else { throw EtcdStatus.status(error) }
+            }
+        }
+        throw EtcdStatus.authChanged
+    }
+
+    private func awaitVersion() async throws(GRPCStatus) {
+        let end = ContinuousClock.now + Self.versionPatience
+        while !replica.view().allowsAuth {
+            guard ContinuousClock.now < end else { throw EtcdStatus.notCapable }
+            do { try await Task.sleep(for: .milliseconds(20)) } catch { throw EtcdStatus.stopped }
+        }
+    }
+
+    private func authenticate(
+        _ call: GRPCServerCall, _ name: Key, _ password: [UInt8], _ users: EtcdUsers
+    ) async throws(GRPCStatus) -> [UInt8] {
+        let before = try users.table(replica.auth)
+        guard before.isEnabled else { throw EtcdStatus.authNotEnabled }
+        let stored = before.users[name]?.password ?? []
+        let isRight = try await users.hashing(for: call) {
+            if let hash = PasswordHash(stored: stored) { return try hash.matches(password) }
+            // An unknown user takes as long as a wrong password, so that the time does not reveal names.
+            _ = try PasswordHash(password, rounds: users.settings.passwordRounds)
+            return false
+        }
+        guard isRight else { throw EtcdStatus.authFailed }
+        // The first login makes the secret.
+        let table = try await change(users) { (table: inout AuthTable) throws(GRPCStatus) in
+            guard table.isEnabled else { throw EtcdStatus.authNotEnabled }
+            guard table.users[name]?.password == stored else { throw EtcdStatus.authFailed }
+            if table.secret.isEmpty { table.secret = randomBytes(32) }
+        }
+        let token = AuthToken(user: name, issued: EtcdUsers.now).text(table)
+        return ProtobufWriter.response(header()) { $0.string(2, token) }
+    }
+}

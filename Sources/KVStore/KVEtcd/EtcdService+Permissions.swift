@@ -1,0 +1,171 @@
+// Enforces users' permissions. A member checks against its own state, which may be stale, so it catches up with the
+// leader and checks again before it refuses. A stale state must never permit a write: a transaction names the version
+// of the users and roles that permitted it, and the other changing calls catch up before they are checked.
+import KVCore
+import KVReplica
+import NetGRPC
+
+extension EtcdService {
+    /// A transaction is refused after users or roles have changed this often while it was under way.
+    static let authAttemptsMax = 16
+
+    /// The reason why this version of users and roles refuses the call; nil if it permits the call.
+    func refusal(
+        _ call: GRPCServerCall, _ need: AuthNeed, _ record: AuthRecord?, ignoresAge: Bool = false
+    ) -> GRPCStatus? {
+        guard let users, record?.isEnforced == true else { return nil }
+        do throws(GRPCStatus) {
+            let table = try users.table(record)
+            let user = try users.user(of: call, table, ignoresAge: ignoresAge)
+            return table.permits(user, need) ? nil : EtcdStatus.denied
+        } catch { return error }
+    }
+
+    /// Runs the body if the caller may read: at once, or on the call's event loop after a second check. Otherwise ends
+    /// the call. `record` must not be older than the data that the body sends.
+    func whenPermitted(
+        _ call: GRPCServerCall, _ need: @autoclosure () -> AuthNeed, _ record: AuthRecord?,
+        _ body: @escaping @Sendable () -> Void
+    ) {
+        guard record?.isEnforced == true else { return body() }
+        let need = need()
+        guard refusal(call, need, record) != nil else { return body() }
+        Task { [self] in
+            do throws(GRPCStatus) {
+                try await permit(call, need)
+                call.eventLoop.execute(body)
+            } catch { call.finish(error) }
+        }
+    }
+
+    /// Throws unless the caller has the rights. Returns the version of the users and roles that permit the call; nil if
+    /// authentication is disabled.
+    @discardableResult
+    func permit(_ call: GRPCServerCall, _ need: AuthNeed, ignoresAge: Bool = false) async throws(GRPCStatus) -> UInt64?
+    {
+        do throws(GRPCStatus) { return try await check(call, need, ignoresAge: ignoresAge) } catch let refused {
+            do throws(ProposeError) { try await replica.barrier() } catch {
+                // The token may be unknown only to this member, so the client must not be told to give it up.
+                throw refused == EtcdStatus.invalidToken ? EtcdStatus.status(error) : refused
+            }
+            return try await check(call, need, ignoresAge: ignoresAge)
+        }
+    }
+
+    private func check(_ call: GRPCServerCall, _ need: AuthNeed, ignoresAge: Bool) async throws(GRPCStatus) -> UInt64? {
+        guard let users, let record = replica.auth, record.isEnforced else { return nil }
+        let table = try users.table(record)
+        let user = try users.user(of: call, table, ignoresAge: ignoresAge)
+        guard table.permits(user, need) else { throw EtcdStatus.denied }
+        guard !table.isRoot(user) else { return record.version }
+        for id in need.readLeases.union(need.writtenLeases) {
+            let (lease, _) = try await asking { () async throws(ProposeError) in try await replica.lease(id) }
+            let keys = (lease?.keys ?? []).map { KeyRange($0) }
+            let ofKeys = need.writtenLeases.contains(id) ? AuthNeed(writes: keys) : AuthNeed(reads: keys)
+            guard table.permits(user, ofKeys) else { throw EtcdStatus.denied }
+        }
+        return record.version
+    }
+
+    /// Proposes a transaction if the caller may run it.
+    func transact(_ txn: Txn, for call: GRPCServerCall) async throws(GRPCStatus) -> TxnResult {
+        let need = AuthNeed(txn)
+        return try await transact(txn) { () async throws(GRPCStatus) in try await permit(call, need) }
+    }
+
+    /// Proposes a transaction under the version of users and roles that `permission` returns, and repeats both steps if
+    /// that version was outdated.
+    func transact(
+        _ txn: Txn, _ permission: () async throws(GRPCStatus) -> UInt64?
+    ) async throws(GRPCStatus) -> TxnResult {
+        for _ in 0..<Self.authAttemptsMax {
+            let version = try await permission()
+            do throws(ProposeError) { return try await replica.propose(txn, auth: version) } catch {
+                guard error == .refused(.authChanged) else { throw EtcdStatus.status(error) }
+            }
+        }
+        throw EtcdStatus.authChanged
+    }
+
+    /// The version that a transaction names whose call is permitted already.
+    var enforcedVersion: UInt64? { replica.auth.flatMap { $0.isEnforced ? $0.version : nil } }
+}
+
+// MARK: Calls other than reads and writes of keys
+
+extension EtcdService {
+    typealias Needs = @Sendable ([UInt8]) throws(GRPCStatus) -> AuthNeed
+
+    /// Serves a unary call if the caller has the rights that `needs` finds in the request. With `catchesUp`, the member
+    /// first learns all committed changes of users and roles; calls that must work without a leader do without.
+    func guarded(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping Unary, needs: @escaping Needs) {
+        guard users != nil else { return unary(call, body) }
+        unary(call) { [self] (call, message) throws(GRPCStatus) in
+            guard catchesUp || replica.auth?.isEnforced == true else { return try body(call, message) }
+            let need = try needs(message)
+            Task { [self] in
+                do throws(GRPCStatus) {
+                    if catchesUp { try await asking { () async throws(ProposeError) in try await replica.barrier() } }
+                    try await permit(call, need)
+                } catch { return call.finish(error) }
+                call.eventLoop.execute {
+                    do throws(GRPCStatus) { try body(call, message) } catch { call.finish(error) }
+                }
+            }
+        }
+    }
+
+    /// Serves a unary call to users with the role `root`.
+    func forRoot(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping Unary) {
+        guarded(call, catchesUp: catchesUp, body) { _ in .root }
+    }
+}
+
+/// The rights that requests need.
+enum EtcdNeeds {
+    static func user(_ message: [UInt8]) -> AuthNeed { AuthNeed() }
+
+    /// Revoking a lease deletes its keys.
+    static func revoke(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        var need = AuthNeed()
+        need.writtenLeases = [LeaseID(rawValue: try EtcdRequests.numbers(message)[1] ?? 0)]
+        return need
+    }
+
+    static func timeToLive(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        let numbers = try EtcdRequests.numbers(message)
+        var need = AuthNeed()
+        if numbers[2] ?? 0 != 0 { need.readLeases = [LeaseID(rawValue: numbers[1] ?? 0)] }
+        return need
+    }
+
+    /// Leader and Observe read the keys below the election's name.
+    static func observer(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        AuthNeed(reads: [.prefix(EtcdCandidacy.prefix(try EtcdRequests.bytes(1, message)))])
+    }
+
+    /// Lock and Campaign also write a key there, with a lease.
+    static func candidate(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        var need = try observer(message)
+        need.writes = need.reads
+        if let lease = try EtcdRequests.numbers(message)[2], lease != 0 {
+            need.writtenLeases = [LeaseID(rawValue: lease)]
+        }
+        return need
+    }
+
+    static func unlock(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        AuthNeed(writes: [KeyRange(Key(try EtcdRequests.bytes(1, message)))])
+    }
+
+    /// Proclaim and Resign compare and write the leader's key.
+    static func leader(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+        let leader = try EtcdRequests.bytes(1, message)
+        let key = KeyRange(Key(try EtcdRequests.bytes(2, leader)))
+        var need = AuthNeed(reads: [key], writes: [key])
+        if let lease = try EtcdRequests.numbers(leader)[4], lease != 0 {
+            need.writtenLeases = [LeaseID(rawValue: lease)]
+        }
+        return need
+    }
+}
