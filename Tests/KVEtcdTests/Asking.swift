@@ -72,7 +72,7 @@ extension Face {
 
     /// The faces of all members of a cluster of three. Steady: the leader keeps its role while it lives, however late
     /// its threads are.
-    static func three(isSteady: Bool = false) async throws -> [Face] {
+    static func three(isSteady: Bool = false, hasUsers: Bool = false) async throws -> [Face] {
         let peers = (1...3).map {
             PeerAddress(id: PeerID(UInt64($0)), name: "m\($0)", host: "127.0.0.1", port: FreePort.take())
         }
@@ -86,10 +86,13 @@ extension Face {
                     configuration.configuredClusterID = 1
                     configuration.initialPeers = peers
                     configuration.listenPort = me.port
+                    if hasUsers { configuration.versionWanted = EntryFormat.auth }
                     guard isSteady else { return }
                     configuration.raft.electionTicksMin = 30_000
                     configuration.raft.electionTicksMax = 30_001
                     configuration.raft.saveStallTicks = 30_000
+                } etcd: {
+                    if hasUsers { $0.allowUsers() }
                 })
         }
         if isSteady { try await faces[0].lead() }

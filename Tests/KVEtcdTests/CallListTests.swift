@@ -74,7 +74,7 @@ private struct CallList {
     /// The etcdctl command that makes a call, for the calls that a transcript shows.
     private static let etcdctl = [
         "LeaseRevoke": "lease revoke", "LeaseTimeToLive": "lease timetolive", "LeaseLeases": "lease list",
-        "Defragment": "defrag", "RoleAdd": "role add"
+        "Defragment": "defrag"
     ]
 
     private var published: Set<String> {
@@ -163,7 +163,7 @@ private struct CallList {
     @Test func `each call has the answer that the list states`() async throws {
         let list = try CallList()
         for row in list.calls {
-            let face = try await Face()
+            let face = try await Face.withUsers()
             var status: GRPCStatus?
             var first: [UInt8]?
             do throws(GRPCStatus) {

@@ -84,7 +84,7 @@ struct Transcript {
 enum TranscriptError: Error { case missing(String) }
 
 @Suite(.serialized, .enabled(if: Shell.has("etcdctl"))) struct TranscriptTests {
-    static let shared = ["keys", "watches", "leases", "cluster"]
+    static let shared = ["keys", "watches", "leases", "cluster", "users"]
 
     @Test(arguments: shared + ["own"]) func `etcdctl gets the recorded answers`(_ name: String) async throws {
         var transcript = try Transcript(name)
@@ -98,7 +98,8 @@ enum TranscriptError: Error { case missing(String) }
     private func answers(
         _ transcript: Transcript, stretch: Double
     ) async throws -> [(command: String, output: String)] {
-        let face = try await Face()
+        // `own` shows a master's port, which has no users.
+        let face = transcript.path.hasSuffix("/own.txt") ? try await Face() : try await Face.withUsers()
         let answers = transcript.run(face.endpoint, stretch: stretch)
         try await face.end()
         return answers

@@ -3,6 +3,7 @@
 // of the users and roles that permitted it, and the other changing calls catch up before they are checked.
 import KVCore
 import KVReplica
+import NIOCore
 import NetGRPC
 
 extension EtcdService {
