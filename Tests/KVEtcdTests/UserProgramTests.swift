@@ -12,20 +12,21 @@ struct UserProgramTests {
     ]
 
     private func start(_ members: Members, data: String? = nil) async throws {
-        members.start("a", data: data)
-        try await eventually("it is ready: \(members.log("a"))") {
-            Shell.succeeds("curl -sf -m 5 \(members.client("a"))/readyz")
+        let name = members.names[0]
+        members.start(name, data: data)
+        try await eventually("it is ready: \(members.log(name))") {
+            Shell.succeeds("curl -sf -m 5 \(members.client(name))/readyz")
         }
     }
 
     private func run(_ members: Members, as user: String, _ arguments: String) -> String {
-        members.etcdctl("a", "--dial-timeout=60s --user \(user) \(arguments)")
+        members.etcdctl(members.names[0], "--dial-timeout=60s --user \(user) \(arguments)")
     }
 
     private func expectEnforcement(_ members: Members, password: String = "one") {
         #expect(run(members, as: "app:\(password)", "get k") == "k\nv\n")
         #expect(run(members, as: "app:\(password)", "get other").contains("permission denied"))
-        #expect(members.etcdctl("a", "get k").contains("user name is empty"))
+        #expect(members.etcdctl(members.names[0], "get k").contains("user name is empty"))
     }
 
     @Test func `users survive a kill, a restore and a recovery`() async throws {
@@ -48,6 +49,22 @@ struct UserProgramTests {
         let recovered = members.tern("member recover --data-dir \(members.data("a")) --name a --accept-data-loss")
         #expect(!recovered.contains("[exit"), "\(recovered)")
         try await start(members)
+        expectEnforcement(members)
+    }
+
+    @Test func `a data directory of the released format keeps its keys when it gets users`() async throws {
+        let members = Members(["alone"])
+        defer { members.end() }
+        let tests = #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined()
+        let data = members.data("alone")
+        #expect(Shell.run("mkdir \(data) && tar -C \(data) -xzf \(tests)/Released/1/alone.tar.gz") == "")
+        try await start(members)
+        let before = members.etcdctl("alone", "get --prefix key-")
+        for command in Self.setup { #expect(!members.etcdctl("alone", command).contains("[exit"), "\(command)") }
+        members.kill("alone")
+        try await start(members)
+        #expect(
+            before.contains("value 33 of round 3") && run(members, as: "root:secret", "get --prefix key-") == before)
         expectEnforcement(members)
     }
 

@@ -128,7 +128,16 @@ import Testing
         try await face.end()
     }
 
-    /// Only after 16 such changes in a row would a client get `revision of auth store is old`.
+    @Test func `a write that was not checked against the current users has no effect`() async throws {
+        let face = try await Face { $0.versionWanted = EntryFormat.auth }
+        try await eventually("it supports users") { face.replica.view().allowsAuth }
+        try await face.replica.setAuth(AuthRecord(version: 1, isEnforced: true, bytes: []))
+        let status = await face.refusal("etcdserverpb.KV/Put", texts("a"))
+        #expect(status == GRPCStatus(.invalidArgument, "etcdserver: revision of auth store is old"))
+        #expect(face.replica.view().keyCount == 0)
+        try await face.end()
+    }
+
     @Test func `writes and changes of roles that overlap on different members all take effect`() async throws {
         let faces = try await Face.three(isSteady: true, hasUsers: true)
         try await faces[0].enableAuth()

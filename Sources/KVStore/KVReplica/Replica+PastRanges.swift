@@ -5,7 +5,7 @@ import KVCore
 import Raft
 
 extension Replica {
-    func proposeWithPast(_ txn: Txn, fence: Term?, auth: UInt64?) async -> Result<TxnResult, ProposeError> {
+    func proposeWithPast(_ txn: Txn, fence: Term?, auth: UInt64? = nil) async -> Result<TxnResult, ProposeError> {
         do throws(ProposeError) {
             let requests = txn.pastRanges
             if requests.contains(where: { $0.revision ?? .zero > view().revision }) { try await barrier() }

@@ -76,27 +76,27 @@ package final class Replica: Sendable {
     // MARK: Writes
 
     /// Executes the transaction once, or says why not. `fence`: it has no effect unless the leader's term at append
-    /// equals it. `auth`: the version of the users and roles that permitted it; needed while they are enforced.
-    package func propose(_ txn: Txn, fence: Term? = nil, auth: UInt64? = nil) async throws(ProposeError) -> TxnResult {
+    /// equals it.
+    package func propose(_ txn: Txn, fence: Term? = nil) async throws(ProposeError) -> TxnResult {
         let result = await withUnsafeContinuation {
             (waiting: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
-            propose(txn, fence: fence, auth: auth) { waiting.resume(returning: $0) }
+            propose(txn, fence: fence) { waiting.resume(returning: $0) }
         }
         return try result.get()
     }
 
     /// Proposes a transaction with a callback. `done` is called on the replica's thread and must be quick.
     package func propose(
-        _ txn: Txn, fence: Term?, auth: UInt64? = nil,
-        _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
+        _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
-        guard txn.hasRanges, !txn.pastRanges.isEmpty else { return proposeWhole(txn, fence: fence, auth: auth, done) }
-        Task { done(await proposeWithPast(txn, fence: fence, auth: auth)) }
+        guard txn.hasRanges, !txn.pastRanges.isEmpty else { return proposeWhole(txn, fence: fence, done) }
+        Task { done(await proposeWithPast(txn, fence: fence)) }
     }
 
     /// Ranges at past revisions get empty answers.
     func proposeWhole(
-        _ txn: Txn, fence: Term?, auth: UInt64?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
+        _ txn: Txn, fence: Term?, auth: UInt64? = nil,
+        _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
         loop.post(
             .propose(Command(txn, auth: auth), fence: fence) { result in
@@ -110,10 +110,6 @@ package final class Replica: Sendable {
 
     /// Removes history below the revision; refused when it is compacted already or in the future.
     package func compact(to revision: Revision) async throws(ProposeError) { _ = try await execute(.compact(revision)) }
-
-    /// Replaces the users and roles; refused with `.authChanged` unless the record's version follows the current one.
-    /// Call it only when `KVView.allowsAuth` is true.
-    package func setAuth(_ record: AuthRecord) async throws(ProposeError) { _ = try await execute(.setAuth(record)) }
 
     /// Grants a lease. If `id` is `.none`, the store picks one.
     package func grantLease(
@@ -194,9 +190,6 @@ package final class Replica: Sendable {
 
     /// The local state, from memory: cheap, from any thread.
     package func view() -> KVView { loop.published.withLock { $0.read().view } }
-
-    /// The users and roles of the local state; nil if it has none.
-    package var auth: AuthRecord? { loop.auth.withLock { $0 } }
 
     /// The local state at an earlier revision, as far as recent history reaches.
     package func view(at revision: Revision) throws(ReadError) -> KVView {
