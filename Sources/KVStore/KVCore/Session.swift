@@ -56,6 +56,8 @@ package enum Refusal: Error, Hashable, Sendable {
     case tooManyMembers
     /// The session no longer records whether the proposal with this serial number was executed.
     case serialTooOld
+    /// The command was made under another version of the users and roles than the current one.
+    case authChanged
 }
 
 /// The session of one client: the outcomes of its executed proposals, by serial number.

@@ -47,6 +47,7 @@ package struct SnapshotSource: Sendable {
         writer.put(byte: 1)
         writer.put(state.counters)
         if state.clusterVersion != EntryFormat.oldest { writer.put(byte: 7); writer.put(byte: state.clusterVersion) }
+        if let auth = state.auth { writer.put(byte: 8); writer.put(auth: auth) }
         for member in state.sortedMembers { writer.put(byte: 5); writer.put(member) }
     }
 
@@ -72,6 +73,7 @@ package struct SnapshotSink: Sendable {
     private var bytes = 0
     private var counters: StateCounters?
     private var clusterVersion = EntryFormat.oldest
+    private var auth: AuthRecord?
     private var records = OrderedTree()
     private var leases: [Lease] = []
     private var sessions: [Session] = []
@@ -94,6 +96,7 @@ package struct SnapshotSink: Sendable {
             case 5: members.append(try reader.member())
             case 6: history.join(try reader.revisionEvents())
             case 7: clusterVersion = try reader.byte()
+            case 8: auth = try reader.authRecord()
             default: throw DecodeError()
             }
         }
@@ -103,6 +106,7 @@ package struct SnapshotSink: Sendable {
     package func finish() -> StateMachine? {
         guard var counters, counters.isPossible else { return nil }
         counters.clusterVersion = clusterVersion
+        counters.auth = auth
         return StateMachine(
             counters: counters, records: records, leases: leases, sessions: sessions, members: members, history: history
         )
@@ -110,7 +114,7 @@ package struct SnapshotSink: Sendable {
 }
 
 extension ByteWriter {
-    /// Encodes all counters except `clusterVersion`.
+    /// Encodes all counters except `clusterVersion` and the users.
     package mutating func put(_ counters: StateCounters) {
         put(counters.applied)
         put(counters.revision.rawValue)

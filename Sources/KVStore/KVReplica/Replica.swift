@@ -95,10 +95,11 @@ package final class Replica: Sendable {
 
     /// Ranges at past revisions get empty answers.
     func proposeWhole(
-        _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
+        _ txn: Txn, fence: Term?, auth: UInt64? = nil,
+        _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
         loop.post(
-            .propose(.txn(txn), fence: fence) { result in
+            .propose(Command(txn, auth: auth), fence: fence) { result in
                 switch ProposeError.checked(result) {
                 case .success(.txn(let result)): done(.success(result))
                 case .success: done(.failure(.unknownOutcome))
