@@ -138,7 +138,10 @@ let package = Package(
             ["KVCore", "KVDisk", "Raft", "NetPKI", "NetPlaces", "System", nio, posix, ssl, logging]),
         module(
             "KVEtcd", in: "KVStore/KVEtcd",
-            ["KVReplica", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf", nio, posix, crypto, logging]),
+            [
+                "KVReplica", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf", nio, posix, crypto,
+                cryptoExtras, logging
+            ]),
         module(
             "KVGateway", in: "KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf", nio]),
         // Master

@@ -187,11 +187,12 @@ import Testing
         try await face.end()
     }
 
-    @Test(.enabled(if: Shell.has("curl"))) func `a JSON client logs in and sends its token in a header`() async throws {
+    @Test(.enabled(if: Shell.has("curl")), arguments: ["", "--http2-prior-knowledge"])
+    func `a JSON client logs in and sends its token in a header`(_ version: String) async throws {
         let face = try await Face.withUsers()
         try await face.enableAuth()
         func post(_ path: String, _ body: String, token: String = "") throws -> JSON {
-            let header = token.isEmpty ? "" : "-H 'Authorization: \(token)'"
+            let header = token.isEmpty ? version : "\(version) -H 'Authorization: \(token)'"
             return try JSON.parse(Shell.run("curl -s -m 20 \(header) http://\(face.endpoint)/v3/\(path) -d '\(body)'"))
         }
         let token = try #require(try post("auth/authenticate", #"{"name":"app","password":"app"}"#)["token"]?.string)

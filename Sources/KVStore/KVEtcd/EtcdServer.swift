@@ -88,7 +88,7 @@ package final class EtcdServer: Sendable {
             settings.refused = { address, why in
                 logger.info("client refused", metadata: ["address": "\(address)", "why": "\(why)"])
             }
-            settings.plainRequest = { forClients($0, nil) }
+            settings.plainRequest = { forClients($0, $0.authorization) }
             settings.plainBytesMax = configuration.plainBytesMax
             return GRPCServer(configuration: settings, service: service, group: group)
         }

@@ -9,6 +9,7 @@ struct PlainExchange {
     var method: String
     var target: String
     var origin: String?
+    var authorization: String?
     var body: [UInt8] = []
     var isHanded = false
     /// The body is not kept: the answer, once the client has sent it. Clients read no answer before that.
@@ -33,7 +34,9 @@ extension GRPCServerStream {
                 fields.addLiteral("content-type", "text/plain")
             }
         }
-        plain = PlainExchange(method: method, target: target, origin: fields.first(name: "origin"))
+        plain = PlainExchange(
+            method: method, target: target, origin: fields.first(name: "origin"),
+            authorization: fields.first(name: "authorization"))
         if plain?.isRead == true { handPlain() }
     }
 
@@ -60,7 +63,8 @@ extension GRPCServerStream {
         if let refusal = request.refusal { return response.send(refusal) }
         connection.configuration.plainRequest?(
             PlainRequest(
-                method: request.method, target: request.target, origin: request.origin, body: request.body,
+                method: request.method, target: request.target, origin: request.origin,
+                authorization: request.authorization, body: request.body,
                 clientCertificate: connection.clientCertificate, response: response))
     }
 

@@ -10,17 +10,20 @@ package struct PlainRequest: Sendable {
     package var target: String
     /// The site whose page makes the request; nil if the client is not a browser, or the page is this server's own.
     package var origin: String?
+    /// The header `Authorization`.
+    package var authorization: String?
     package var body: [UInt8]
     package var clientCertificate: ClientCertificate?
     package var response: any PlainResponse
 
     package init(
-        method: String, target: String, origin: String? = nil, body: [UInt8] = [],
+        method: String, target: String, origin: String? = nil, authorization: String? = nil, body: [UInt8] = [],
         clientCertificate: ClientCertificate? = nil, response: any PlainResponse
     ) {
         self.method = method
         self.target = target
         self.origin = origin
+        self.authorization = authorization
         self.body = body
         self.clientCertificate = clientCertificate
         self.response = response
