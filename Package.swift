@@ -270,14 +270,14 @@ let package = Package(
             "NetTests",
             [
                 "TestSupport", "NetHTTP", "NetGRPC", "NetDNS", "NetBalancer", "NetPKI", "NetPlaces", "Protobuf", nio,
-                embedded, posix, http1, ssl, logging
+                "NetHTTP2", embedded, posix, http1, hpack, ssl, logging
             ]),
         tests(
             "APIServerTests",
             [
                 "Access", "Admission", "Kinds", "Objects", "TestSupport", "APIServer", "Controllers", "API",
                 "APIClient", "KVReplica", "KVCore", "Raft", "NetHTTP",
-                "NetPKI", "Protobuf", "Tracing", nio, posix, logging
+                "NetPKI", "Protobuf", "Tracing", nio, embedded, posix, logging
             ]),
         tests(
             "ControllersTests",

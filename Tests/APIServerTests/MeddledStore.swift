@@ -14,6 +14,8 @@ final class MeddledStore: ReplicatedStore {
 
     func beforeNextProposal(_ f: @escaping @Sendable () async -> Void) { before.withLock { $0 = f } }
 
+    var watchCount: Int { watches.withLock { $0.count } }
+
     /// Ends all watches, as when a snapshot replaces the state.
     func reset() {
         let ended = watches.withLock { watches in

@@ -66,6 +66,15 @@ func `a collection's verb follows the method`(_ method: String, _ watch: Bool, _
     #expect(try Representation.negotiate(accept: "application/yaml;q=0.5, application/json;q=0.4").encoding == .yaml)
 }
 
+@Test(arguments: ["inf", "nan", "1e300", "7"]) func `a quality beyond its range counts as 1`(_ text: String) throws {
+    let accept = "application/json;q=0.9, application/yaml;q=\(text), application/json;q=-inf"
+    #expect(try Representation.negotiate(accept: accept).encoding == .yaml)
+}
+
+@Test func `a slash divides the path also before a combining mark`() throws {
+    #expect(try parsed("GET", "/api/v1/namespaces/shop/pods/%CC%81a").resource == "pods")
+}
+
 @Test func `kubectl's Table clause wins over plain JSON`() throws {
     let accept =
         "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json"

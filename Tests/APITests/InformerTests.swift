@@ -234,6 +234,7 @@ extension ScriptedClient.State {
         #expect(values.set("k1", ["red"]) == nil)
         #expect(values.values("red") == [["red"], ["red", "blue"]])
         #expect(values.values(underShortestOf: ["red", "blue"]) == [["red", "blue"]])
+        #expect(values.all { $0.count == 2 } == [["red", "blue"]] && values.all { _ in true } == values.all)
         #expect(values.set("k2", ["green"]) == ["red", "blue"])
         #expect(values.values("blue").isEmpty && values.values("green") == [["green"]])
         #expect(values.set("k1", nil) == ["red"])

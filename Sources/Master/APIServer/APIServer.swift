@@ -84,6 +84,7 @@ package final class APIServer: HTTPService {
     let flows: FlowControl?
     let audits: AuditLog?
     let secretUses = SecretUses()
+    let renewals = RenewalGathering()
     let slow: SlowRequests
     let logger: Logger
     let health: HealthChecks

@@ -86,7 +86,8 @@ extension GRPCServerStream {
 
     /// Lets the service write on, once the client has read most of the answer.
     func wakePlain() {
-        guard stream.waitingBytes <= Self.plainBytesMax / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty else {
+        guard stream.waitingBytes <= Self.plainBytesMax / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty
+        else {
             return
         }
         plain?.onWritable = []

@@ -4,6 +4,7 @@ import Foundation
 import NIOCore
 import NIOPosix
 import NetGRPC
+import NetHTTP2
 import NetPKI
 import Synchronization
 import TestSupport
@@ -267,34 +268,17 @@ private func write(_ bytes: [UInt8], _ channel: any Channel) {
         }
     }
 
-    @Test func `data that wait for a window are copied once, even with small windows`() {
-        var queue = GRPCSendQueue()
-        let (bytes, window) = (4 << 20, 16 << 10)
-        queue.append(GRPCServerMessage(bytes: (0..<bytes).map { UInt8(truncatingIfNeeded: $0) }, tag: 8, value: 300))
-        queue.append(GRPCServerMessage(bytes: [1, 2, 3]))
-        #expect(queue.count == bytes + 3 + 5 + 8)
-        var output = ByteBuffer()
-        var whole: [Int] = []
-        while queue.count > 0 { whole.append(queue.take(min(window, queue.count), &output)) }
-        #expect(queue.copiedBytes <= 2 * bytes)
-        #expect(whole.filter { $0 > 0 } == [bytes + 3 + 3], "both ended in the last window")
-        var expected = message((0..<bytes).map { UInt8(truncatingIfNeeded: $0) } + [8, 172, 2])
-        expected += message([1, 2, 3])
-        #expect(Array(output.readableBytesView) == expected)
-    }
-
     @Test func `the queue can be split anywhere, also in a message's header and after its shared bytes`() {
         for window in 1...12 {
-            var queue = GRPCSendQueue()
-            queue.append(GRPCServerMessage(bytes: [1, 2, 3], tag: 16, value: 200))
-            queue.append(GRPCServerMessage(bytes: []))
-            queue.append(plain: Array("plain".utf8))
+            var queue = HTTP2SendQueue()
+            let messages = [GRPCServerMessage(bytes: [1, 2, 3], tag: 16, value: 200), GRPCServerMessage(bytes: [])]
+            for part in messages.flatMap(\.parts) + [.array([9, 9])] { queue.append(part) }
+            #expect(queue.count == 18 && queue.payloadBytes == 8)
             var output = ByteBuffer()
-            var whole = 0
-            while queue.count > 0 { whole += queue.take(min(window, queue.count), &output) }
-            #expect(
-                Array(output.readableBytesView) == message([1, 2, 3, 16, 200, 1]) + message([]) + Array("plain".utf8))
-            #expect(whole == 6)
+            var payload = 0
+            while queue.count > 0 { payload += queue.take(window, &output) }
+            #expect(Array(output.readableBytesView) == message([1, 2, 3, 16, 200, 1]) + message([]) + [9, 9])
+            #expect(payload == 8 && queue.payloadBytes == 0)
         }
     }
 }

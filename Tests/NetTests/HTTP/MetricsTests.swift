@@ -3,6 +3,16 @@ import NetHTTP
 import Testing
 
 struct MetricsTests {
+    @Test func `a tally counts for its series, beside other additions`() {
+        let registry = MetricsRegistry()
+        let events = registry.counter("events_total", help: "Events.", labels: ["kind"])
+        for _ in 0..<2 { events.tally(["pods"]).increment() }
+        events.add(1, ["pods"])
+        #expect(events.value(["pods"]) == 3)
+        events.tally(["pods"]).increment()
+        #expect(registry.render().hasSuffix("events_total{kind=\"pods\"} 4\n"))
+    }
+
     @Test func `counters, gauges and histograms are rendered in order with escaped labels`() {
         let registry = MetricsRegistry()
         let requests = registry.counter("b_requests_total", help: "Requests.", labels: ["verb", "code"])

@@ -10,8 +10,15 @@ package struct IndexedValues<Value: Sendable>: Sendable {
     /// `entries` returns the index entries of a value. Without it there is no index.
     package init(entries: (@Sendable (Value) -> [String])? = nil) { self.entries = entries }
 
-    package var keys: [String] { byKey.keys.sorted() }
-    package var all: [Value] { byKey.sorted { $0.key < $1.key }.map(\.value) }
+    package var keys: [String] { Array(byKey.keys).sorted() }
+    package var all: [Value] { keys.compactMap { byKey[$0] } }
+
+    /// The values that are wanted. Only their keys are sorted, so this is cheaper than filtering `all`.
+    package func all(where isWanted: (Value) -> Bool) -> [Value] {
+        var keys: [String] = []
+        for (key, value) in byKey where isWanted(value) { keys.append(key) }
+        return keys.sorted().compactMap { byKey[$0] }
+    }
 
     /// The values under an index entry.
     package func values(_ entry: String) -> [Value] { values(index[entry] ?? []) }
@@ -25,11 +32,11 @@ package struct IndexedValues<Value: Sendable>: Sendable {
 
     /// Sets the value of a key, or removes the key if `value` is nil. Returns the previous value.
     package mutating func set(_ key: String, _ value: Value?) -> Value? {
-        let old = byKey[key]
-        byKey[key] = value
+        let old = if let value { byKey.updateValue(value, forKey: key) } else { byKey.removeValue(forKey: key) }
         guard let entries else { return old }
-        let before = Set(old.map(entries) ?? [])
-        let after = Set(value.map(entries) ?? [])
+        let (oldEntries, newEntries) = (old.map(entries) ?? [], value.map(entries) ?? [])
+        if oldEntries == newEntries { return old }
+        let (before, after) = (Set(oldEntries), Set(newEntries))
         for entry in before.subtracting(after) {
             index[entry]?.remove(key)
             if index[entry]?.isEmpty == true { index[entry] = nil }

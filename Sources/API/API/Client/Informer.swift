@@ -102,6 +102,8 @@ package final class Informer<Value: Sendable>: Sendable {
     package var keys: [String] { state.withLock { $0.values.keys } }
     /// All values, ordered by key.
     package var all: [Value] { state.withLock { $0.values.all } }
+    /// The wanted values, ordered by key. `isWanted` must not use this informer.
+    package func all(where isWanted: (Value) -> Bool) -> [Value] { state.withLock { $0.values.all(where: isWanted) } }
     package var count: Int { state.withLock { $0.values.byKey.count } }
     /// The values under an index entry, ordered by key.
     package func values(_ entry: String) -> [Value] { state.withLock { $0.values.values(entry) } }
@@ -153,7 +155,7 @@ extension Informer {
         commit { state in
             let gone = state.values.keys.filter { found[$0] == nil }
             let removed = gone.compactMap { state.set($0, nil) }
-            let kept = found.sorted { $0.key < $1.key }.compactMap { state.set($0.key, $0.value) }
+            let kept = Array(found.keys).sorted().compactMap { state.set($0, found[$0]) }
             state.resourceVersion = version
             state.lists += 1
             return removed + kept
@@ -171,7 +173,7 @@ extension Informer {
         let key = Self.key(of: object)
         commit { state in
             state.advance(to: object.resourceVersion)
-            return [state.set(key, value)].compactMap { $0 }
+            return state.set(key, value).map { [$0] } ?? []
         }
     }
 

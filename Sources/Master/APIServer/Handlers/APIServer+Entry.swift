@@ -23,6 +23,8 @@ extension APIServer {
     /// Whether the body is streamed, as it is for requests that are proxied to another server.
     package func streamsBody(of head: HTTPRequest) -> Bool {
         if remote.api(for: head.path) != nil { return true }
+        // Most paths have no "x". Looking for a byte is much cheaper than looking for a word, or parsing the path.
+        guard head.path.utf8.contains(UInt8(ascii: "x")) else { return false }
         return head.path.contains("/proxy") && path(of: head)?.subresource == "proxy"
     }
 

@@ -82,8 +82,8 @@ extension APIServer {
         let ended = exchange.observer.streams(exchange)
         let labels = [attributes.group, attributes.resource, attributes.version]
         let sink = HTTPWatchSink(
-            exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax,
-            onEvent: { [metrics] in metrics.watchEvents.add(1, labels) },
+            exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax, batch: feed.batch,
+            events: metrics.watchEvents.tally(labels),
             onEnd: {
                 watchers.give(1, by: user.name)
                 ended()

@@ -106,7 +106,10 @@ extension APIServer {
         answer(exchange, call, try await objects.post(call, subresource: "binding", binding))
     }
 
-    private func answerUpdate(_ exchange: Exchange, _ call: WriteCall) async throws(StatusError) {
+    private func answerUpdate(_ exchange: Exchange, _ given: WriteCall) async throws(StatusError) {
+        var call = given
+        call.isGathered = call.gvr == .leases && call.namespace == "kube-node-lease"
+        if call.isGathered { await renewals.join(timerOn: exchange.response.eventLoop) }
         let decoder = try decoder(exchange)
         let raw = try decoder.parse(
             exchange.request.body, contentType: exchange.request.header("content-type"), wanted: call.resource.kind.kind

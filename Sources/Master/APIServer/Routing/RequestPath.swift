@@ -22,8 +22,11 @@ package struct RequestPath: Sendable, Hashable {
     /// The path is decoded first and then divided at its slashes, as Kubernetes does: `%2F` divides too, and no segment
     /// ever holds a slash. Nil when the text cannot be decoded or when a segment is `.` or `..`.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
-        guard let decoded = percentDecoded(target.prefix { $0 != "?" && $0 != "#" }) else { return nil }
-        var segments = decoded.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
+        // The text is divided by bytes: as characters, a slash and a following combining mark would be one.
+        let encoded = target.utf8.prefix { $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") }
+        guard let decoded = percentDecoded(Array(encoded)) else { return nil }
+        var segments = decoded.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).dropFirst()
+            .map { String(decoding: $0, as: UTF8.self) }
         if segments.contains(where: { $0 == "." || $0 == ".." }) { return nil }
         let path = "/" + segments.joined(separator: "/")
         var request = RequestPath(isResource: false, verb: method.lowercased(), path: path)
@@ -44,7 +47,7 @@ package struct RequestPath: Sendable, Hashable {
 
     /// Takes `api/v1` or `apis/group/version` off; nil when no resource follows.
     private mutating func takeGroupVersion(_ segments: [String]) -> [String]? {
-        let prefix = ["api": 2, "apis": 3][segments.first ?? ""] ?? 0
+        let prefix = segments.first == "api" ? 2 : segments.first == "apis" ? 3 : 0
         guard prefix > 0, segments.count > prefix else { return nil }
         if prefix == 3 { group = segments[1] }
         version = segments[prefix - 1]
@@ -89,10 +92,11 @@ package struct RequestPath: Sendable, Hashable {
     /// The namespace that contains the object. It is nil for a Namespace object, which is cluster-scoped.
     package var scope: String? { isBelowNamespace ? namespace : nil }
 
-    private static func percentDecoded(_ piece: Substring) -> String? {
-        guard piece.utf8.contains(UInt8(ascii: "%")) else { return String(piece) }
+    /// Returns nil for a broken escape, or if the result is not UTF-8.
+    private static func percentDecoded(_ encoded: [UInt8]) -> [UInt8]? {
+        guard encoded.contains(UInt8(ascii: "%")) else { return encoded }
         var bytes: [UInt8] = []
-        var rest = piece.utf8[...]
+        var rest = encoded[...]
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
                 bytes.append(byte)
@@ -103,7 +107,7 @@ package struct RequestPath: Sendable, Hashable {
             }
             bytes.append(high << 4 | low)
         }
-        return String(validating: bytes, as: UTF8.self)
+        return String(validating: bytes, as: UTF8.self) == nil ? nil : bytes
     }
 
     private static func nibble(_ byte: UInt8) -> UInt8? {

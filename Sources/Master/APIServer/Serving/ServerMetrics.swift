@@ -146,6 +146,10 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
+        private static func isApply(_ request: HTTPRequest) -> Bool {
+            request.header("content-type")?.hasPrefix("application/apply-patch") == true
+        }
+
         /// The `verb` label. As in Kubernetes, writes are labelled by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
@@ -153,7 +157,7 @@ final class RequestObserver: Sendable {
             case "create": return "POST"
             case "update": return "PUT"
             case "deletecollection": return "DELETE"
-            case "patch": return request.header("content-type")?.contains("apply-patch") == true ? "APPLY" : "PATCH"
+            case "patch": return isApply(request) ? "APPLY" : "PATCH"
             default: return attributes.verb.utf8.count > 20 ? "OTHER" : attributes.verb.uppercased()
             }
         }

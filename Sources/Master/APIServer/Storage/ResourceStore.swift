@@ -106,6 +106,8 @@ package struct WriteCall: Sendable {
     package var name: String
     package var subresource = ""
     var isDryRun = false
+    /// Whether the write was started together with others, so that they share a Raft round.
+    var isGathered = false
     var fieldManager = ""
     /// The subresource that is recorded with owners of fields, when it differs from `subresource`.
     var fieldSubresource: String?
@@ -172,6 +174,8 @@ extension ResourceStore {
             let decided = try await converted(try await decide(view, consultation, call, &asked, plan), view)
             audit(decided)
             guard let txn = decided.txn else { return decided.outcome }
+            // Lets the other writes of the group make their plans, so that all proposals come together.
+            if call?.isGathered == true { await Task.yield() }
             consultation.times.propose()
             guard let result = try await propose(txn, decided.charge, fence) else {
                 view = store.view()

@@ -57,9 +57,11 @@ final class Watcher {
 
 /// The watchers and recent events of one resource.
 final class ResourceHub {
-    static let eventsMax = 128
-    /// The size limit of the retained events' objects. Older events are replayed from the store.
-    static let bytesMax = 2 << 20
+    /// The number of events that a hub retains. Older events are replayed from the store, for each watcher separately.
+    /// So it grows with the watchers: when a master dies, all its kubelets resume from their last bookmarks at once.
+    private var eventsMax: Int { min(max(128, 16 * watchers.all.count), 65_536) }
+    /// The size limit of the retained events' objects.
+    private var bytesMax: Int { max(2 << 20, eventsMax * 2048) }
     let resource: GroupVersionResource
     let prefix: String
     let isNamespaced: Bool
@@ -85,13 +87,25 @@ final class ResourceHub {
         floor = revision
     }
 
+    /// Sends a watcher the retained events that it has not seen, and then adds it, unless it takes no more.
+    func add(_ id: WatcherID, _ watcher: Watcher) {
+        let node = watcher.subscription.filter.onlyNode
+        for event in events(after: watcher.seen) {
+            if let node, event.current?.nodeName != node, event.previous?.nodeName != node { continue }
+            defer { event.settle() }
+            guard watcher.take(event) else { return }
+        }
+        watchers.add(id, watcher)
+    }
+
     func remember(_ event: FeedEvent) {
+        let (eventsMax, bytesMax) = (eventsMax, bytesMax)
         recent.append(event)
         recentBytes += event.storedBytes
-        guard recent.count >= 2 * Self.eventsMax || recentBytes >= 2 * Self.bytesMax else { return }
-        var cut = max(0, recent.count - Self.eventsMax)
+        guard recent.count >= 2 * eventsMax || recentBytes >= 2 * bytesMax else { return }
+        var cut = max(0, recent.count - eventsMax)
         var left = recent[cut...].reduce(0) { $0 + $1.storedBytes }
-        while left > Self.bytesMax, cut < recent.count {
+        while left > bytesMax, cut < recent.count {
             left -= recent[cut].storedBytes
             cut += 1
         }

@@ -13,7 +13,8 @@ final class HTTPWatchSink: WatchSink {
     private let resource: ResourceSchema
     private let backlogBytesMax: Int
     private let backlog: BacklogShare
-    private let onEvent: @Sendable () -> Void
+    private let batch: ResponseBatch
+    private let events: MetricTally
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
     /// The form of this watch's events.
@@ -22,8 +23,8 @@ final class HTTPWatchSink: WatchSink {
     private let isEnded = Atomic<Bool>(false)
 
     init(
-        _ exchange: Exchange, _ resource: ResourceSchema, backlogBytesMax: Int, onEvent: @escaping @Sendable () -> Void,
-        onEnd: @escaping @Sendable () -> Void
+        _ exchange: Exchange, _ resource: ResourceSchema, backlogBytesMax: Int, batch: ResponseBatch,
+        events: MetricTally, onEnd: @escaping @Sendable () -> Void
     ) {
         self.exchange = exchange
         self.resource = resource
@@ -33,7 +34,8 @@ final class HTTPWatchSink: WatchSink {
         form = FeedEvent.EncodingKey(
             type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
             rows: exchange.rows, includesColumns: false)
-        self.onEvent = onEvent
+        self.batch = batch
+        self.events = events
         self.onEnd = onEnd
     }
 
@@ -75,9 +77,9 @@ final class HTTPWatchSink: WatchSink {
         let columns = takesColumns()
         var key = form
         (key.type, key.includesColumns) = (type, columns)
-        exchange.response.write(
-            event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) })
-        onEvent()
+        let bytes = event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) }
+        exchange.response.write(bytes, batch: batch)
+        events.increment()
         return true
     }
 

@@ -8,6 +8,7 @@ import KVCore
 import KVReplica
 import Logging
 import NIOCore
+import NetHTTP
 import Objects
 
 /// The receiver of a watcher's events. Called on the feed's event loop; `deliver` returns false when the watcher
@@ -40,6 +41,8 @@ final class WatchFeed: Sendable {
     static let tickSeconds: Int64 = 1
 
     let eventLoop: any EventLoop
+    /// Collects the events that go to HTTP clients.
+    let batch: ResponseBatch
     private let store: any ReplicatedStore
     private let state: NIOLoopBoundBox<FeedState>
     private let logger: Logger
@@ -48,6 +51,7 @@ final class WatchFeed: Sendable {
         self.store = store
         self.eventLoop = eventLoop
         self.logger = logger
+        batch = ResponseBatch(on: eventLoop)
         state = NIOLoopBoundBox.makeBoxSendingValue(FeedState(resources), eventLoop: eventLoop)
     }
 
@@ -179,8 +183,7 @@ extension WatchFeed {
             catchUp(id, watcher, hub)
             return
         }
-        for event in hub.events(after: subscription.after) where !watcher.take(event) { return }
-        hub.watchers.add(id, watcher)
+        hub.add(id, watcher)
     }
 
     private func conversion(_ id: WatcherID, _ watcher: Watcher, _ objects: ResourceStore) -> WatchConversion {
@@ -195,8 +198,7 @@ extension WatchFeed {
         }
     }
 
-    /// The watch begins before the remembered events: the store replays the history and continues to feed this one
-    /// watcher.
+    /// The watch begins before the remembered events: the store feeds this one watcher, until it has reached them.
     private func catchUp(_ id: WatcherID, _ watcher: Watcher, _ hub: ResourceHub) {
         hub.ownFeeds[id] = watcher
         let resource = hub.resource
@@ -234,6 +236,11 @@ extension WatchFeed {
             watcher.sink.finish()
             endOwn(id, hub)
         }
+        // A feed of its own reads every change of the resource once more, so the watcher leaves it as soon as it can.
+        guard hub.ownFeeds[id] != nil, watcher.seen >= hub.floor else { return }
+        endOwn(id, hub)
+        watcher.ownFeed = nil
+        hub.add(id, watcher)
     }
 
     private func endOwn(_ id: WatcherID, _ hub: ResourceHub) {

@@ -37,7 +37,7 @@ struct DeviceLoops: ControllerArea {
     }
 
     private static func users(_ caches: Caches) -> [String] {
-        caches.pods.all.filter { !$0.deviceClaims.isEmpty && $0.isActive }.map(\.key)
+        caches.pods.all { !$0.deviceClaims.isEmpty && $0.isActive }.map(\.key)
     }
 
     func connect() {

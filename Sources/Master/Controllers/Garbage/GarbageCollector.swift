@@ -45,7 +45,7 @@ package final class GarbageCollector: Sendable {
 
     /// The UIDs to enqueue when leadership begins: all objects that have owners or are being deleted.
     var keys: [String] {
-        sources.all.flatMap { $0.informer.all.filter { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
+        sources.all.flatMap { $0.informer.all { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
     }
 
     /// Applies a change to the graph, and returns the UIDs of the objects to recheck.

@@ -61,6 +61,8 @@ package final class Shelf<Value: Sendable>: AnyShelf {
     package var keys: [String] { informer.keys }
     /// All values, ordered by key.
     package var all: [Value] { informer.all }
+    /// The wanted values, ordered by key. `isWanted` must not use any cache.
+    func all(where isWanted: (Value) -> Bool) -> [Value] { informer.all(where: isWanted) }
     /// The values under an index entry, ordered by key.
     package func values(_ entry: String) -> [Value] { informer.values(entry) }
     /// The values under whichever of the index entries has the fewest values.

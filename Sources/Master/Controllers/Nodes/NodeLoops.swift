@@ -39,13 +39,15 @@ struct NodeLoops: ControllerArea {
             return performed
         }
         garbage = Loop("pod-garbage-collector", setup, width: 1, seed: { [Self.everything] }) { _, leader in
-            let pods = caches.pods.all
             let nodes = caches.nodes.all
+            let existing = Set(nodes.map(\.name))
+            // A running pod on an existing node is never collected.
+            let pods = caches.pods.all { $0.isFinished || $0.isBeingDeleted || !existing.contains($0.nodeName) }
             let now = leader.now()
             let masters = options.masters()
             let bound = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
             let since = missing.withLock { missing in
-                missing.update(named: Set(bound.map(\.nodeName)), existing: Set(nodes.map(\.name)), now: now)
+                missing.update(named: Set(bound.map(\.nodeName)), existing: existing, now: now)
                 return missing.since
             }
             var plan = PodGarbagePlan()

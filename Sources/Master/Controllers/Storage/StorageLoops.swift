@@ -113,7 +113,7 @@ extension StorageLoops {
     }
 
     private static func pods(_ caches: Caches) -> [String] {
-        caches.pods.all.filter { !$0.claims.made.isEmpty && $0.isActive }.map(\.key)
+        caches.pods.all { !$0.claims.made.isEmpty && $0.isActive }.map(\.key)
     }
 
     private static func makeClaims(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> Performed {

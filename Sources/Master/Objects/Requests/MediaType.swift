@@ -9,9 +9,14 @@ package struct MediaType: Sendable, Hashable {
     /// The quality value (`q`) in thousandths.
     var quality: Int = 1000
 
+    /// The headers that most clients send. They need no parsing, which is slow with Swift's strings.
+    private static let common: Set<String> = Set(Encoding.mediaTypes).union([
+        "application/merge-patch+json", "application/strategic-merge-patch+json", "application/json-patch+json",
+        "application/apply-patch+yaml"
+    ])
+
     package init?(_ text: some StringProtocol) {
-        // Fast path: most headers are exactly one of the supported media types, and splitting a Swift string is slow.
-        if let plain = Encoding.mediaTypes.first(where: { $0.utf8.elementsEqual(text.utf8) }) {
+        if case let plain = String(text), Self.common.contains(plain) {
             (type, parameters) = (plain, [:])
             return
         }
@@ -25,8 +30,14 @@ package struct MediaType: Sendable, Hashable {
             let value =
                 pair[1].hasPrefix("\"") && pair[1].hasSuffix("\"") && pair[1].count > 1
                 ? String(pair[1].dropFirst().dropLast()) : pair[1]
-            if pair[0] == "q" { quality = Int((Double(value) ?? 1) * 1000) } else { parameters[pair[0]] = value }
+            if pair[0] == "q" { quality = Self.quality(value) } else { parameters[pair[0]] = value }
         }
+    }
+
+    /// Reads a quality value. A number outside 0 to 1 counts as the nearer limit, and any other text as 1.
+    private static func quality(_ text: String) -> Int {
+        guard let number = Double(text), !number.isNaN else { return 1000 }
+        return Int(min(max(number, 0), 1) * 1000)
     }
 
     private static func trim(_ text: some StringProtocol) -> String {

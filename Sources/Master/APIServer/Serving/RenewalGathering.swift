@@ -1,0 +1,44 @@
+// Makes the lease renewals of many nodes share their Raft rounds. A round costs all masters more than the renewal
+// itself, and a kubelet does not mind a short delay. A renewal that comes alone is not delayed.
+import NIOCore
+import Synchronization
+
+package final class RenewalGathering: Sendable {
+    /// The longest delay of a renewal.
+    package static let interval = TimeAmount.milliseconds(50)
+
+    /// The renewals that wait for the end of the current interval; nil while no interval runs.
+    private let waiting = Mutex<[CheckedContinuation<Void, Never>]?>(nil)
+
+    package init() {}
+
+    /// Returns at once if no interval runs, and starts one. Otherwise it returns when the interval ends.
+    package func join(timerOn eventLoop: any EventLoop) async {
+        await withCheckedContinuation { continuation in
+            let isFirst = waiting.withLock { waiting in
+                waiting?.append(continuation)
+                guard waiting == nil else { return false }
+                waiting = []
+                return true
+            }
+            guard isFirst else { return }
+            startInterval(eventLoop)
+            continuation.resume()
+        }
+    }
+
+    /// The number of renewals that wait.
+    package var count: Int { waiting.withLock { $0?.count ?? 0 } }
+
+    private func startInterval(_ eventLoop: any EventLoop) {
+        // The future also completes when the event loop shuts down, so no renewal waits forever.
+        eventLoop.scheduleTask(in: Self.interval) {}.futureResult.whenComplete { [self] _ in
+            let due = waiting.withLock { waiting in
+                defer { waiting = waiting?.isEmpty == false ? [] : nil }
+                return waiting ?? []
+            }
+            for continuation in due { continuation.resume() }
+            if !due.isEmpty { startInterval(eventLoop) }
+        }
+    }
+}
