@@ -118,8 +118,7 @@ struct Renderer: Sendable {
     )
         -> ByteBuffer
     {
-        var buffer = ByteBuffer()
-        buffer.reserveCapacity(storedBytes + objects.count * StoredObject.spliceBytesMax + 512)
+        var buffer = ByteBuffer.forList(bytes: storedBytes + objects.count * StoredObject.spliceBytesMax + 512)
         buffer.writeKind(resource.listKind, resource.resource.apiVersion)
         buffer.writeStaticString(",\"metadata\":")
         buffer.writeBytes(meta.tree.serialized())

@@ -51,8 +51,7 @@ package struct StoredProtobuf {
         // The header ends with the body's length, which is not known yet. Leave space for the header, and write it
         // last, directly before the body.
         let room = head.count + ProtobufEnvelope.bodyHeadBytesMax
-        var buffer = ByteBuffer()
-        buffer.reserveCapacity(room + storedBytes + 512)
+        var buffer = ByteBuffer.forList(bytes: room + storedBytes + 512)
         buffer.writeRepeatingByte(0, count: room)
         guard append(listMetadata: metadata, asField: metadataField, to: &buffer) else { return nil }
         var transcoder = ProtobufTranscoder(schema, in: table)
