@@ -37,8 +37,8 @@ struct EtcdAlarm: Hashable, Sendable {
             + troubles.wrong.map { EtcdAlarm(member: $0.rawValue, kind: .corrupt) }
     }
 
-    /// The alarms that make this member unhealthy: another member's wrong state is not its problem. `isLocal`: only
-    /// problems that a restart of this member may solve.
+    /// Returns the alarms that make this member unhealthy, which excludes alarms about other members. With `isLocal`,
+    /// cluster-wide alarms are excluded too, because a restart of this member would not clear them.
     static func own(_ status: ReplicaStatus, isLocal: Bool) -> [EtcdAlarm] {
         raised(status).filter { $0.member == status.id.rawValue || ($0.member == 0 && !isLocal) }
     }

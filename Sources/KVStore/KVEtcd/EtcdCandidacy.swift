@@ -12,7 +12,7 @@ struct EtcdCandidacy: Sendable {
     /// The prefix of all candidates' keys.
     var prefix: Key
     var key: Key
-    /// The revision that created the key: the oldest key owns.
+    /// The revision that created the key. The candidate with the lowest revision holds the lock.
     var revision: Revision
     var lease: LeaseID
 
@@ -33,7 +33,7 @@ struct EtcdCandidacy: Sendable {
 final class ChangeGate: Sendable {
     private struct State {
         var waiting: UnsafeContinuation<[KVEvent]?, Never>?
-        /// The number of the current wait: the watch of an earlier one may still deliver.
+        /// The number of the current wait. Late deliveries from the watch of an earlier wait are ignored.
         var serial: UInt64 = 0
         var isClosed = false
     }
@@ -89,7 +89,8 @@ final class ChangeGate: Sendable {
 }
 
 extension EtcdService {
-    /// Runs a lock or election call. As in etcd, an error from the store keeps its message but loses its gRPC code.
+    /// Runs a lock or election call. As in etcd, the errors `NotFound` and `InvalidArgument` keep their message but get
+    /// the code `Unknown`.
     func recipe(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
         task(call) { () async throws(GRPCStatus) in
             do throws(GRPCStatus) { return try await body() } catch {
@@ -99,7 +100,7 @@ extension EtcdService {
         }
     }
 
-    /// A transaction on behalf of a client's call of another kind, which is permitted already.
+    /// Runs a transaction for a lock or election call whose permissions have already been checked.
     func transact(_ txn: Txn) async throws(GRPCStatus) -> TxnResult {
         try refuseReadOnly(txn)
         return try await transact(txn) { enforcedVersion }
@@ -130,8 +131,8 @@ extension EtcdService {
 
     private static let withdrawalsMax = 60
 
-    /// Deletes the candidate's key after its client's request has failed. It must not stay until the lease ends, which
-    /// the client may continue renewing for other things. If the deletion fails now, it is tried again for a while.
+    /// Deletes the candidate's key after the client's request has failed, and retries up to `withdrawalsMax` times.
+    /// Otherwise the key would block other candidates for as long as the client keeps renewing its lease.
     func withdraw(_ candidacy: EtcdCandidacy) {
         Task { [self] in
             for _ in 0..<Self.withdrawalsMax {

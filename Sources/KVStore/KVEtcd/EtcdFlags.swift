@@ -31,7 +31,7 @@ package struct EtcdFlags: Hashable, Sendable {
         guard let name = parts.first, !name.isEmpty else { throw EtcdFlagError("bad flag syntax: \(argument)") }
         let inline = parts.count > 1 ? parts[1] : nil
         guard let kind = Self.kind(name) else {
-            // A flag of `tern kv` itself, or one that `tern kv` refuses.
+            // The flag is not one of etcd's. It is passed on, and `tern kv` either knows it or refuses it.
             return arguments.append(name == "h" ? "-h" : inline.map { "--\(name)=\($0)" } ?? "--\(name)")
         }
         given.insert(name)

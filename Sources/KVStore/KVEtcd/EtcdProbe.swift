@@ -44,7 +44,8 @@ struct EtcdProbe: Sendable, Equatable {
         Set(target.query.filter { $0.name == "exclude" && !$0.value.isEmpty }.map(\.value))
     }
 
-    /// The answer for these results of the checks; nil is a pass. Failed checks are always listed.
+    /// Builds the HTTP response. `failure` returns why a check failed, or nil if it passed. If any check failed, all
+    /// checks are listed.
     func answer(_ failure: (Check) -> String?) -> (status: Int, body: String) {
         var lines = ""
         var isHealthy = true

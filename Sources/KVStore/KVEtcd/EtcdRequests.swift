@@ -4,7 +4,8 @@ import KVCore
 import NetGRPC
 import Protobuf
 
-/// A key with etcd's range end: none = this key, a single zero byte = from the key to the end.
+/// A key and etcd's `range_end`. An empty end selects only the key; a single zero byte selects all keys from the key
+/// on.
 struct EtcdRange {
     var key: [UInt8] = []
     var end: [UInt8] = []
@@ -61,7 +62,7 @@ package enum EtcdRequests {
         let high = upper ?? 0
         guard low != 0 || high != 0 else { return nil }
         let top = high == 0 ? Int64.max : high
-        // An empty interval admits nothing: no revision is negative.
+        // If the bounds are inverted, returns a range that matches nothing, since no revision is negative.
         return low <= top ? low...top : -1 ... -1
     }
 
@@ -118,6 +119,7 @@ package enum EtcdRequests {
         let counts = (1...3).map { field in parts.count { $0.field == field } }
         let most = counts.max() ?? 0
         guard most <= operationsMax else { throw EtcdStatus.tooManyOperations }
+        // As in etcd, a nested transaction may use only what the largest list of this one leaves of the limit.
         let left = operationsMax - most
         var txn = Txn(success: [])
         for part in parts {

@@ -93,8 +93,9 @@ extension ProtobufWriter {
     }
 }
 
-/// The headers of answers within a transaction have only a revision, as in etcd: up to the first change the revision
-/// from before. The header of a nested transaction is empty.
+/// Tracks the revision in the headers of a transaction's individual responses. As in etcd, these headers contain only a
+/// revision: the old one before the transaction's first change, and the new one from that change on. The header of a
+/// nested transaction is empty.
 private struct TxnTurn {
     private var revision: Revision
     private let revisionAfter: Revision

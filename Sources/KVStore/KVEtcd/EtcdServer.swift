@@ -33,7 +33,7 @@ package final class EtcdServer: Sendable {
     private let replica: Replica
     private let advertised: [String]
 
-    /// One address for clients; without TLS for loopback only.
+    /// Creates a server with a single client address. `tls` may be nil only for a loopback address.
     package convenience init(
         _ replica: Replica, _ configuration: EtcdConfiguration, host: String, port: Int, tls: ServerTLS?,
         group: any EventLoopGroup, logger: Logger

@@ -9,8 +9,8 @@ import Protobuf
 extension EtcdService {
     private typealias Edit = @Sendable (inout AuthTable) throws(AuthRefusal) -> Void
 
-    /// How long a change waits for all members to report that they support users and roles, as they do in the first
-    /// second of a new cluster.
+    /// How long a change waits for all members to report that they support users and roles. In a new cluster, these
+    /// reports arrive within the first second.
     private static let versionPatience = Duration.seconds(3)
 
     func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
@@ -20,7 +20,7 @@ extension EtcdService {
         }
     }
 
-    /// A master has no users, so reads get an empty answer and changes are refused.
+    /// Serves the Auth calls on a master, whose store has no users: reads get an empty answer and changes are refused.
     private func handleWithoutUsers(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "AuthStatus", "AuthDisable", "UserList", "RoleList": unary(call, nothing)
@@ -70,7 +70,7 @@ extension EtcdService {
         ProtobufWriter.response(header()) { for name in names { $0.field(2, bytes: name.bytes) } }
     }
 
-    /// Throws unless authentication is disabled, or the caller has the role `root` or is an exception.
+    /// Throws unless authentication is disabled, the caller has the role `root`, or `except` accepts the caller's name.
     private func requireRoot(
         _ call: GRPCServerCall, _ table: AuthTable, _ users: EtcdUsers, except: (Key) -> Bool = { _ in false }
     ) throws(GRPCStatus) {
@@ -165,7 +165,7 @@ extension EtcdService {
             return false
         }
         guard isRight else { throw EtcdStatus.authFailed }
-        // The first login makes the secret.
+        // The first login generates the cluster's secret for signing tokens.
         let table = try await change(users) { (table: inout AuthTable) throws(GRPCStatus) in
             guard table.isEnabled else { throw EtcdStatus.authNotEnabled }
             guard table.users[name]?.password == stored else { throw EtcdStatus.authFailed }

@@ -11,10 +11,10 @@ import Raft
 extension EtcdService {
     /// Tern's own field, which etcd does not have: marks a member that is a witness, and a request to add one.
     package static let witnessField: UInt32 = 1001
-    /// The name of an added witness, which cannot enter its own.
+    /// The name that an added witness gets, because a witness cannot write its own name into the member list.
     static let addedWitnessName = "witness"
 
-    /// As in etcd, the header of a membership response has no revision.
+    /// Encodes the member list, preceded by the `added` member if given. As in etcd, the header has no revision.
     private func membersResponse(added: PeerID? = nil) -> [UInt8] {
         let members = replica.members()
         return ProtobufWriter.response(header(.zero)) { writer in
@@ -47,7 +47,7 @@ extension EtcdService {
     /// Waits until `members()` shows all earlier changes.
     private func catchUp() async throws(GRPCStatus) {
         try await asking { () async throws(ProposeError) in try await replica.barrier() }
-        // The loop publishes members at the end of the round that answers.
+        // Waits for the loop's next round, because the members are published only at the end of the barrier's round.
         _ = await replica.directory()
     }
 
@@ -83,7 +83,7 @@ extension EtcdService {
     func memberUpdate(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let address = try address(EtcdRequests.strings(2, message))
         task(call) { [self] () async throws(GRPCStatus) in
-            // Keeps the values that the member itself entered.
+            // Catches up first, so that the update keeps the name and client URLs that the member has published.
             try await catchUp()
             let old = try known(message)
             let others = replica.members().filter { $0.id != old.id }

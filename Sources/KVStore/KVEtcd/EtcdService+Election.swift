@@ -86,7 +86,7 @@ extension EtcdService {
     }
 }
 
-// MARK: Looking on
+// MARK: Observers
 
 extension EtcdService {
     private func electedLeader(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {

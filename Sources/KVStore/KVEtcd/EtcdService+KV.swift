@@ -37,8 +37,9 @@ extension EtcdService {
         }
     }
 
-    /// Passes the store, now or at a revision, to `body`, on the call's event loop when it had to be fetched; ends the
-    /// call when it cannot be read, or the caller may not read the range.
+    /// Calls `body` with the current view of the store, or with the view at `revision`. A view that had to be fetched
+    /// is passed on the call's event loop. Ends the call instead if the view is unavailable or the caller may not read
+    /// `range`.
     func view(
         _ call: GRPCServerCall, at revision: Revision?, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
     ) {
@@ -49,7 +50,7 @@ extension EtcdService {
         }
         whenPermitted(call, AuthNeed(reads: [range]), present.auth) { [self] in
             pastView(call, at: revision, range) { [self] view in
-                // The state may have been replaced meanwhile.
+                // Checks again, because a snapshot may have replaced the state, and so the permissions, meanwhile.
                 whenPermitted(call, AuthNeed(reads: [range]), replica.auth) { body(view) }
             }
         }
@@ -58,7 +59,7 @@ extension EtcdService {
     private func pastView(
         _ call: GRPCServerCall, at revision: Revision, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
     ) {
-        // Undoes all later changes.
+        // Always runs on the read pool, because building a past view means undoing all later changes.
         ReadPool.run(call, visiting: .max) { [self] in
             replica.view(at: revision, range) { result in
                 switch result {
@@ -131,7 +132,7 @@ extension EtcdService {
         try propose(call, txn) { writer, result in writer.txn(result) }
     }
 
-    /// Reads need no log entry and no work of the replica.
+    /// Serves a read-only transaction from the local state after a read barrier, without a Raft log entry.
     private func read(_ call: GRPCServerCall, _ txn: Txn) {
         replica.barrier { [self] result in
             if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }

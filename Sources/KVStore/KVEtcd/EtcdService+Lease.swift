@@ -59,7 +59,7 @@ extension EtcdService {
     }
 
     private func renew(_ call: GRPCServerCall, _ id: LeaseID) async {
-        // Clients renew for days on one stream and reopen it with their first token, so its age does not count.
+        // Ignores the token's age, because clients renew for days and reopen the stream with their first token.
         do throws(GRPCStatus) { try await permit(call, AuthNeed(), ignoresAge: true) } catch {
             return call.finish(error)
         }

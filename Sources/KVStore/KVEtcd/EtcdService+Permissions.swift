@@ -1,6 +1,6 @@
 // Enforces users' permissions. A member checks against its own state, which may be stale, so it catches up with the
-// leader and checks again before it refuses. A stale state must never permit a write: a transaction names the version
-// of the users and roles that permitted it, and the other changing calls catch up before they are checked.
+// leader and checks again before it refuses. A stale state must never permit a write. So a transaction carries the
+// version of the users and roles that permitted it, and most other calls that change data catch up before the check.
 import KVCore
 import KVReplica
 import NIOCore
@@ -46,7 +46,8 @@ extension EtcdService {
     {
         do throws(GRPCStatus) { return try await check(call, need, ignoresAge: ignoresAge) } catch let refused {
             do throws(ProposeError) { try await replica.barrier() } catch {
-                // The token may be unknown only to this member, so the client must not be told to give it up.
+                // This member may be too stale to know the token. Reports the barrier's error instead of
+                // `invalidToken`, so that the client keeps its token.
                 throw refused == EtcdStatus.invalidToken ? EtcdStatus.status(error) : refused
             }
             return try await check(call, need, ignoresAge: ignoresAge)
@@ -88,7 +89,8 @@ extension EtcdService {
         throw EtcdStatus.authChanged
     }
 
-    /// The version that a transaction names whose call is permitted already.
+    /// The current version of the users and roles, for a transaction that is already authorized; nil if authentication
+    /// is disabled.
     var enforcedVersion: UInt64? { replica.auth.flatMap { $0.isEnforced ? $0.version : nil } }
 }
 
@@ -97,8 +99,8 @@ extension EtcdService {
 extension EtcdService {
     typealias Needs = @Sendable ([UInt8]) throws(GRPCStatus) -> AuthNeed
 
-    /// Serves a unary call if the caller has the rights that `needs` finds in the request. With `catchesUp`, the member
-    /// first learns all committed changes of users and roles; calls that must work without a leader do without.
+    /// Serves a unary call if the caller has the rights that `needs` derives from the request. With `catchesUp`, the
+    /// member first applies all committed changes of users and roles. Calls that must work without a leader pass false.
     func guarded(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping Unary, needs: @escaping Needs) {
         guard users != nil else { return unary(call, body) }
         unary(call) { [self] (call, message) throws(GRPCStatus) in

@@ -31,7 +31,7 @@ final class SnapshotSlots: Sendable {
     fileprivate func giveBack() { taken.withLock { $0 -= 1 } }
 }
 
-/// Held until the work on a snapshot ends, even after its client is gone: it limits the work, not the calls.
+/// The permission to produce one snapshot. It is held until the work ends, even if the client disconnects earlier.
 final class SnapshotSlot: Sendable {
     private let slots: SnapshotSlots
     private let isHeld = Atomic<Bool>(true)
@@ -71,8 +71,8 @@ extension EtcdService {
     }
 }
 
-/// Stores the part of a snapshot that a slow client has not taken yet, in a file without a name, which ends with its
-/// last reference.
+/// An unlinked temporary file for the part of a snapshot that a slow client has not read yet. The file disappears when
+/// this object is released.
 private final class SnapshotSpool: Sendable {
     private let descriptor: Int32
 
@@ -95,14 +95,14 @@ private final class SnapshotSpool: Sendable {
     }
 }
 
-/// A file on its way to one client. A thread makes it, and sends it or stores it in the spool; the call's event loop
-/// sends from the spool.
+/// Streams one snapshot to one client. A pool thread generates the file and sends it directly, or writes it to the
+/// spool if the client is slow. The call's event loop sends the spooled part.
 private final class SnapshotStream: @unchecked Sendable {
     /// Size of one message.
     private static let pieceBytes = BoltWriter.pieceBytes
-    /// The thread is at most this far ahead of the client.
+    /// The maximum number of bytes that may be queued for the client before the thread waits.
     private static let aheadBytesMax = 4 << 20
-    /// How long the thread waits for the client at a time. The next limit is for all waits together.
+    /// How long the thread waits for the client at a time. `waitsMillisecondsMax` limits the sum of these waits.
     private static let waitMilliseconds = 200
     private static let waitsMillisecondsMax: Int64 = 5000
 
@@ -127,7 +127,7 @@ private final class SnapshotStream: @unchecked Sendable {
     private let state = Mutex(State())
     private let writable = DispatchSemaphore(value: 0)
     private let digest = SnapshotDigest()
-    // Used by the thread only.
+    // The milliseconds that the thread has waited for the client so far. Only the thread uses this.
     private var waited: Int64 = 0
 
     init(_ service: EtcdService, _ call: GRPCServerCall, _ slot: SnapshotSlot, bytes: Int) {
@@ -211,7 +211,8 @@ private final class SnapshotStream: @unchecked Sendable {
         return (writer.bytes, (end - blob.count)..<end)
     }
 
-    /// Frees the slot when the client has read everything: a client that then asks for another snapshot finds it free.
+    /// Sends the digest and ends the call. Frees the slot once the call is writable again, so that a client that asks
+    /// for the next snapshot right away is not refused.
     private func finish() {
         (state.withLock { $0.digest ?? [] }).withUnsafeBytes { _ = send($0, remaining: 0) }
         giveUpLater()
@@ -243,7 +244,7 @@ private final class SnapshotDigest: @unchecked Sendable {
     func finish() -> [UInt8] { queue.sync { Array(hash.finalize()) } }
 }
 
-// MARK: From aside
+// MARK: Sending from the spool
 
 extension SnapshotStream {
     private func pump() {
@@ -257,7 +258,7 @@ extension SnapshotStream {
                     piece.withUnsafeBytes { _ = send($0) }
                     continue
                 }
-                // The thread is now slower than the client.
+                // The client has read all that is spooled. If the thread is still writing, polls again shortly.
                 guard isLast else { return lookAgain() }
                 return finish()
             } catch {
@@ -268,7 +269,7 @@ extension SnapshotStream {
 
     private func lookAgain() { call.eventLoop.scheduleTask(in: .milliseconds(2)) { [self] in pump() } }
 
-    /// Goes on when the client takes more. A client that takes nothing for too long loses the slot.
+    /// Resumes when the client reads more. Aborts the call if the client reads nothing for `snapshotStall`.
     private func awaitClient() {
         giveUpLater()
         call.onWritable { [self] in

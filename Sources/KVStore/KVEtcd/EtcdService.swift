@@ -27,12 +27,12 @@ package struct EtcdConfiguration: Sendable {
     package var peerScheme = "https"
     /// Whether the metrics also measure the duration of calls.
     package var measuresCalls = false
-    /// A snapshot whose client takes nothing for this time is given up.
+    /// A snapshot call is aborted if its client reads nothing for this time.
     package var snapshotStall = TimeAmount.seconds(30)
     /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
-    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction gets the
-    /// remainder.
+    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction may use only
+    /// what its parent leaves of this limit.
     package var operationsMax = EtcdConfiguration.operationsMax
     package static let operationsMax = 128
     /// Larger requests that write are refused.
@@ -64,6 +64,7 @@ package final class EtcdService: GRPCService {
     let healthWatch: HealthWatch
     private let calls: CallMetrics
     private let isWitness: Bool
+    /// Whether this witness has already logged that it refuses a call.
     private let hasSentOn = Atomic<Bool>(false)
 
     /// The calls are counted in `metrics`.
@@ -105,7 +106,8 @@ package final class EtcdService: GRPCService {
         path == "/etcdserverpb.Maintenance/Status" || path.hasPrefix("/grpc.health.v1.Health/")
     }
 
-    /// Refuses with the only error text after which etcd's clients also retry a write on another member.
+    /// Refuses a call on a witness. The error text is the only one that makes etcd's clients retry even a write on
+    /// another member.
     private func sendOn(_ call: GRPCServerCall) {
         if !hasSentOn.exchange(true, ordering: .relaxed) {
             replica.configuration.logger.notice(

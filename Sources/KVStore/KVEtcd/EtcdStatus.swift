@@ -42,7 +42,7 @@ enum EtcdStatus {
     static let noAuth = unsupported("users and roles are not supported: access is by client certificate")
     static let noDowngrade = unsupported("downgrade is not supported")
     static let noAlarmByHand = unsupported("alarms are raised by the store itself")
-    /// This member's state is quarantined; another one is being fetched.
+    /// This member's state is quarantined, and a replacement is being fetched from the leader.
     static let corrupt = GRPCStatus(.dataLoss, "etcdserver: corrupt cluster")
     static let corruptSnapshot = unavailable("the snapshot could not be read, try again")
     /// The error of a health check for an unknown service.

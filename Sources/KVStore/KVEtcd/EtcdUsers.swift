@@ -1,5 +1,5 @@
-// One member's means to tell which user makes a call: the decoded users and roles, the uses of tokens, and the threads
-// that hash passwords. The replicated state is the only source of permissions; this file only caches it.
+// Identifies the user behind a call. Holds this member's decoded users and roles, the last use of each token, and the
+// threads that hash passwords. The replicated state is the only source of permissions; this file only caches it.
 import Glibc
 import KVCore
 import NIOPosix
@@ -34,8 +34,8 @@ final class EtcdUsers: Sendable {
     let settings: EtcdUserSettings
     private let decoded = Mutex<(hash: UInt64?, table: AuthTable)>((nil, AuthTable()))
     private let uses: Mutex<TokenUses>
-    /// The tokens of a gateway's open calls, which have no metadata. An entry holds its call, so that no other call can
-    /// get the same identifier.
+    /// The tokens of open calls that came through a gateway, since those calls have no gRPC metadata. Each entry
+    /// retains its call, so that no other call can get the same `ObjectIdentifier`.
     private let presented = Mutex<[ObjectIdentifier: (call: GRPCServerCall, token: String)]>([:])
     private let hashesWaiting = Atomic<Int>(0)
 

@@ -23,7 +23,7 @@ final class EtcdWatchStream: Sendable {
     private struct Watch {
         var serial: UInt64
         var id: WatchID?
-        /// All changes up to the present were delivered.
+        /// Whether the watch has caught up with the current revision.
         var isSynced = false
         /// The version of the users and roles that last permitted a delivery.
         var auth: UInt64?
@@ -33,10 +33,11 @@ final class EtcdWatchStream: Sendable {
         var nextID: Int64 = 0
         var lastSerial: UInt64 = 0
         var isClosed = false
-        /// A progress request waits until all watches are synced.
+        /// Whether a progress request is still unanswered. The response must wait until all watches are synced.
         var owesProgress = false
-        /// The request for progress is repeated, because there was no quorum.
+        /// Whether a retry of the progress request is scheduled, because its read barrier failed.
         var asksAgain = false
+        /// Whether the pending progress response can be sent now.
         var canPay: Bool { owesProgress && watches.values.allSatisfy(\.isSynced) }
 
         private mutating func freeID() -> Int64 {
@@ -64,7 +65,8 @@ final class EtcdWatchStream: Sendable {
     private let service: EtcdService
     private let call: GRPCServerCall
     private let state = Mutex(State())
-    /// The stream's token was accepted once. It stays valid for the stream, which clients keep for days.
+    /// Whether the stream's token was accepted once. Its age is ignored afterwards, because clients keep a stream for
+    /// days.
     private let wasPermitted = Atomic<Bool>(false)
 
     init(_ service: EtcdService, _ call: GRPCServerCall) {
@@ -179,8 +181,9 @@ extension EtcdWatchStream {
         askProgress()
     }
 
-    /// The answer comes on the replica's thread after all deliveries up to the revision that the view shows then; on
-    /// another thread the view may be ahead of the deliveries.
+    /// Sends the progress response from the callback of a read barrier. That callback runs on the replica's thread,
+    /// where all events up to the view's revision have been delivered. On another thread, the view could be ahead of
+    /// the events.
     private func askProgress() {
         service.replica.barrier { [self] result in
             guard case .success = result else { return askAgain() }
@@ -266,8 +269,9 @@ extension EtcdWatchStream {
         payLater()
     }
 
-    /// Runs on the replica's thread, so that no delivery of a watch follows its `canceled`. Messages sent here are only
-    /// queued, so that no callback of the call runs under the lock.
+    /// Runs `body` under the lock if the watch is still open, so that no event of a watch follows its `canceled`
+    /// response. Call it on the replica's thread: messages sent from there are only queued, so no callback of the call
+    /// runs under the lock.
     private func whileOpen(_ ticket: Ticket, _ body: (inout State) -> Void) {
         state.withLock { if $0.isOpen(ticket) { body(&$0) } }
     }

@@ -6,7 +6,7 @@ import Protobuf
 import Synchronization
 
 final class EventBytes: Sendable {
-    /// Keeps the events, so that no other array can get their address.
+    /// The last encoded events and their bytes. Retaining the array keeps its address from being reused.
     private struct Made {
         var events: [KVEvent] = []
         var bytes: [UInt8] = []

@@ -27,8 +27,9 @@ enum ReadPool {
         max(records.count, records.reduce(0) { $0 + $1.bytes } / recordBytes)
     }
 
-    /// Runs the body at once when it visits few records, otherwise on a thread of this pool, unless the client has gone
-    /// by then. `isDone`: the body reports work that is done already; it runs here rather than being refused.
+    /// Runs `body` at once if it visits few records. Otherwise runs it on a pool thread, unless the client has gone by
+    /// then. If the pool is full, the call is refused. With `isDone`, `body` runs at once instead, because it reports
+    /// work that has already happened.
     static func run(
         _ call: GRPCServerCall, visiting records: Int, isDone: Bool = false, _ body: @escaping @Sendable () -> Void
     ) {

@@ -186,7 +186,8 @@ package struct StoreMetrics {
                 defer { shown = Set(peers.map(\.id)) }
                 return shown.subtracting(peers.map(\.id))
             }
-            // Removes only these: another scrape may run at the same time.
+            // Removes only the series of departed peers instead of resetting all, because another scrape may be
+            // running.
             for id in gone {
                 let peer = String(id.rawValue, radix: 16)
                 for family in [sent, received, failed, trips] { family.remove([peer]) }

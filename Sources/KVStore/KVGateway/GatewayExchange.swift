@@ -13,10 +13,10 @@ final class GatewayExchange {
     private let route: GatewayRoute
     private let response: any PlainResponse
     private var call: GRPCLocalCall?
-    /// The answer of a call that has one, until its status is known.
+    /// The JSON response of a unary call, held back until the call's status is known.
     private var whole: [UInt8]?
     private var hasBegun = false
-    /// A translation is in progress, or the client must read first.
+    /// Whether the exchange waits for a translation to finish, or for the client to read.
     private var isPaused = false
 
     init(_ route: GatewayRoute, _ response: any PlainResponse) {
@@ -40,7 +40,7 @@ final class GatewayExchange {
     }
 
     private func pump() {
-        // Once the answer is complete there is nothing to wait for, whether the client has read it or not.
+        // Stops when the call has ended (`call` is nil), without waiting for the client to read the rest.
         while !isPaused, call != nil {
             guard response.isWritable else { return waitForClient() }
             guard let answer = call?.next() else { return }
@@ -106,7 +106,7 @@ final class GatewayExchange {
 }
 
 extension GatewayRoute {
-    /// An answer of the service in JSON.
+    /// Converts a protobuf response of the service to JSON.
     fileprivate func text(_ message: [UInt8]) -> Result<[UInt8], ProtobufError> {
         do throws(ProtobufError) { return .success(try EtcdForms.table.text(message, response)) } catch {
             return .failure(error)

@@ -1,7 +1,7 @@
 // Maps the URL paths of etcd's JSON interface to gRPC calls, and parses request bodies.
 import API
 
-/// One path.
+/// The gRPC call behind one URL path, and the types of its request and response.
 package struct GatewayRoute: Sendable {
     /// `/package.Service/Method`.
     package var call: String
@@ -31,7 +31,8 @@ package struct GatewayRoute: Sendable {
 
     private static let streams: Set<String> = ["Watch", "LeaseKeepAlive", "Snapshot", "Observe"]
 
-    /// The call, the name of its messages, its paths.
+    /// One line per call: the gRPC method, the name of its messages without `Request` or `Response`, and its URL paths
+    /// below `/v3/`.
     private static let table = """
         etcdserverpb.KV/Range Range kv/range
         etcdserverpb.KV/Put Put kv/put

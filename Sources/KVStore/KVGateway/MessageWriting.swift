@@ -5,7 +5,7 @@ import API
 import Protobuf
 
 extension FormTable {
-    /// The message must be one that `EtcdService` wrote, or `bytes` made.
+    /// Converts a protobuf message to JSON text. The message must come from `EtcdService` or from `bytes(_:_:)`.
     package func text(_ message: [UInt8], _ form: MessageForm) throws(ProtobufError) -> [UInt8] {
         var out: [UInt8] = []
         out.reserveCapacity(message.count * 2)

@@ -4,7 +4,7 @@
 import KVCore
 import Raft
 
-/// The IDs of the cluster and its members, by the flags and a data directory.
+/// The ID of the cluster and the IDs of its members, derived from the flags or read from a data directory.
 package struct ClusterNumbers: Hashable, Sendable {
     package let cluster: UInt64
     package let peers: [PeerAddress]
@@ -25,7 +25,7 @@ package struct ClusterNumbers: Hashable, Sendable {
         }
     }
 
-    /// The IDs of earlier versions, from the token and names alone.
+    /// Derives the IDs as earlier Tern versions did, from the token and the member names alone.
     private init(plain token: String, members: [NamedAddress], witness: String?) {
         cluster = fnv64(token)
         witnessName = witness
@@ -51,6 +51,7 @@ package struct ClusterNumbers: Hashable, Sendable {
             self = plain
             return
         }
+        // Finds the witness that the cluster was created with: the one whose derived cluster ID is the stored ID.
         let begun = ([nil] + members.map(\.name)).lazy
             .map { ClusterNumbers(token: token, members: members, witness: $0) }
             .first { $0.cluster == identity.cluster }
@@ -76,7 +77,7 @@ package struct ClusterNumbers: Hashable, Sendable {
     }
 }
 
-/// 64 bits of FNV-1a.
+/// Returns the 64-bit FNV-1a hash of the text.
 package func fnv64(_ text: String) -> UInt64 { fnv64(text.utf8) }
 
 package func fnv64(_ bytes: some Sequence<UInt8>) -> UInt64 {

@@ -1,6 +1,6 @@
-// Decides whether the data disk is low on space. The state database never shrinks, so its internal free space counts
-// too, but only up to half of the threshold, because the log cannot use it. A low disk counts as normal again only at
-// 25 % above the threshold, to avoid flapping.
+// Decides whether the data disk is low on space. The state database never shrinks, so the free space inside the
+// database counts as free too. That space counts only up to half of the threshold, because the Raft log cannot use it.
+// To avoid flapping, a low disk counts as normal again only at 25 % above the threshold.
 import Glibc
 
 /// The space of a file system.
@@ -26,7 +26,7 @@ package struct DiskSpace: Hashable, Sendable {
 
 /// The threshold, and whether the free space is below it.
 package struct DiskRoom: Sendable {
-    /// The default threshold is 5 % of the file system, but at most this.
+    /// The default threshold is 5 % of the file system (1 / `partDefault`), but at most this many bytes.
     static let bytesMinDefault = 256 << 20
     private static let partDefault = 20
     /// The configured threshold in bytes. 0 selects the default; a negative value disables the check.
@@ -35,6 +35,7 @@ package struct DiskRoom: Sendable {
 
     package init(_ wish: Int) { self.wish = wish }
 
+    /// Returns the threshold in bytes for this file system; 0 if the check is disabled.
     package func bytesMin(of space: DiskSpace) -> Int {
         if wish != 0 { return max(0, wish) }
         return min(Self.bytesMinDefault, space.totalBytes / Self.partDefault)

@@ -1,6 +1,6 @@
-// The file `founding`: a random ID of this data directory, and the IDs of the directories that bootstrapped the cluster
-// with it. The ID is lost with the disk, which lets other members tell an interrupted first start from a replaced disk.
-// The file is synced before any message contains the ID.
+// The file `founding` holds a random ID of this data directory, and the directory IDs of the members that bootstrapped
+// the cluster (the founders). A directory ID is lost with its disk, so other members can tell an interrupted first
+// start from a replaced disk. The file is synced before any message contains the ID.
 import KVCore
 import NetPKI
 import Raft
@@ -8,6 +8,7 @@ import Raft
 package struct FoundingMark: Hashable, Sendable {
     package static let fileName = "founding"
     private static let heading = "tern founding 1"
+    /// The random ID of this data directory.
     package let directory: UInt64
     /// The other members have confirmed that this member may take part.
     package private(set) var hasBegun = false
@@ -37,7 +38,7 @@ package struct FoundingMark: Hashable, Sendable {
         }
     }
 
-    /// The existing mark or a new one, durable when this returns.
+    /// Returns the existing mark, or creates one and syncs it to disk.
     static func ensure(_ folder: String) throws -> FoundingMark {
         if let found = try FoundingMark(folder) { return found }
         let mark = FoundingMark()
@@ -67,6 +68,7 @@ package struct FoundingMark: Hashable, Sendable {
         try PrivateFile.write(text, to: "\(folder)/\(Self.fileName)")
     }
 
+    /// Parses a line that consists of `name` and hexadecimal numbers; nil for any other line.
     private static func pair(_ line: Substring, _ name: String) -> [UInt64]? {
         let words = line.split(separator: " ")
         guard words.first.map(String.init) == name else { return nil }

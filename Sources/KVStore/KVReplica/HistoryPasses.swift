@@ -10,7 +10,7 @@ package struct HistoryPiece: Sendable {
     package var deliveries: [WatchDelivery]
 }
 
-/// Pieces of history in memory.
+/// The cached history. Each entry, a `Pass`, holds the consecutive revisions of one read from disk.
 package struct HistoryPasses: Sendable {
     package static let bytesMax = 32 << 20
     /// The maximum number of ranges whose deliveries are cached with a piece.
@@ -21,11 +21,11 @@ package struct HistoryPasses: Sendable {
         var after: Revision
         var items: [RevisionEvents]
         var bytes: Int
-        /// The deliveries by range, so that watches of the same range share the same arrays.
+        /// The deliveries already computed for each key range, so that watches of the same range share the same arrays.
         var told: [(range: KeyRange, piece: HistoryPiece)] = []
         var last: Revision { Revision(after.rawValue &+ Int64(items.count)) }
 
-        /// Remembers deliveries unless they exceed the limit of all passes.
+        /// Caches the deliveries for a key range, unless this pass would then exceed `bytesMax`.
         mutating func remember(_ range: KeyRange, _ piece: HistoryPiece) {
             if told.count >= HistoryPasses.rangesMax { bytes -= told.removeFirst().piece.ownBytes }
             guard bytes + piece.ownBytes <= HistoryPasses.bytesMax else { return }
@@ -51,11 +51,13 @@ package struct HistoryPasses: Sendable {
         letGo()
     }
 
+    /// Evicts the least recently used passes until the cache is within `bytesMax`.
     private mutating func letGo() {
         while bytes > Self.bytesMax, !passes.isEmpty { bytes -= passes.removeFirst().bytes }
     }
 
-    /// The deliveries after a revision, up to the end of one piece; nil if they must be read.
+    /// Returns the cached deliveries for `range` from the revision after `after` to the end of one pass. Returns nil if
+    /// the cache lacks that revision, so that the caller must read from disk.
     package mutating func next(_ range: KeyRange, after: Revision) -> HistoryPiece? {
         guard let found = passes.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
         var pass = passes.remove(at: found)
@@ -77,7 +79,7 @@ package struct HistoryPasses: Sendable {
 }
 
 extension HistoryPiece {
-    /// Its size without the events' keys and values, which it shares with the history it was made from.
+    /// The size of the piece in bytes. The events' keys and values do not count, because the pass already holds them.
     fileprivate var ownBytes: Int {
         deliveries.reduce(64) { sum, delivery in
             guard case .events(_, let events) = delivery else { return sum }

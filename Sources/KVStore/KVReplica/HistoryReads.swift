@@ -5,9 +5,9 @@ import NIOCore
 import Synchronization
 
 package final class HistoryReads: Sendable {
-    /// The limit on the views that wait or are being built.
+    /// The maximum number of views of past revisions that are queued or being built.
     package static let viewsMax = 64
-    /// The limit on the watches that have not caught up.
+    /// The maximum number of watches that replay history from disk at the same time.
     static let replaysMax = 10_000
 
     private struct State {

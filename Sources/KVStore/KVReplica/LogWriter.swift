@@ -11,7 +11,7 @@ import System
 package final class LogWriter: Sendable {
     private enum Step {
         case save(ReplicaSave)
-        /// The present state was found to be wrong.
+        /// Marks the current state database as corrupt.
         case distrust
     }
     private struct Queue {
@@ -40,7 +40,7 @@ package final class LogWriter: Sendable {
         self.failed = failed
     }
 
-    /// Provides the database for states that come with a save.
+    /// Provides the state database, into which snapshots from the leader are installed.
     func use(_ store: StateStore) { state.withLock { $0 = store } }
 
     private func database() throws(DiskError) -> StateStore {
@@ -50,7 +50,8 @@ package final class LogWriter: Sendable {
 
     package func submit(_ save: ReplicaSave) { add(.save(save)) }
 
-    /// Queued like a save: marks the current state as wrong, with all states that came before. A later one replaces it.
+    /// Marks the current state as corrupt, in order with the queued saves. The mark covers the states of all earlier
+    /// saves; a snapshot in a later save replaces the corrupt state.
     package func distrustState() { add(.distrust) }
 
     private func add(_ step: Step) {
@@ -78,7 +79,7 @@ package final class LogWriter: Sendable {
     }
 
     /// Stops the thread and returns whether it has ended. With `isAbandoned`, queued saves are dropped, as in a crash.
-    /// It does not wait for a full or hanging disk, whose saves were not acknowledged.
+    /// A full or hanging disk gets only a few seconds; dropping its saves is safe, because they were not acknowledged.
     package func end(isAbandoned: Bool) -> Bool {
         self.isAbandoned.store(isAbandoned, ordering: .relaxed)
         if thread.end(within: ReplicaLoop.endSeconds) { return true }
@@ -97,7 +98,7 @@ package final class LogWriter: Sendable {
         guarded { () throws(DiskError) in try unlessFull { () throws(DiskError) in try log.prepare() } }
     }
 
-    /// Runs `body`, which can be done later, and ignores that the disk is full.
+    /// Runs `body` and ignores a disk-full error. Use it only for work that can be repeated later.
     private func unlessFull(_ body: () throws(DiskError) -> Void) throws(DiskError) {
         do throws(DiskError) { try body() } catch {
             guard case .full = error else { throw error }
@@ -112,7 +113,8 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// Returns the last save and their number.
+    /// Carries out the steps in order. Returns the ID of the last save and the number of saves; nil if there was no
+    /// save.
     private func perform(_ batch: [Step]) throws(DiskError) -> (last: SaveID, count: Int)? {
         var plain: [Save] = []
         var done: (last: SaveID, count: Int)?
@@ -133,7 +135,8 @@ package final class LogWriter: Sendable {
         return done
     }
 
-    /// A write on a full disk was rolled back: the same batch is tried until there is space.
+    /// Writes the saves to the log, and retries while the disk is full. Retrying is safe, because a failed write is
+    /// rolled back.
     private func saveRetrying(_ saves: [Save]) throws(DiskError) {
         guard !saves.isEmpty else { return }
         while true {
@@ -160,7 +163,7 @@ package final class LogWriter: Sendable {
             try body()
             return true
         } catch {
-            // After an abandoned end, errors do not matter.
+            // Errors are not reported once the writer has been abandoned.
             if !isAbandoned.load(ordering: .relaxed) { failed(error) }
             return false
         }

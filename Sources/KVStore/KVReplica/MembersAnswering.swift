@@ -1,5 +1,5 @@
-// Before `tern member recover` gives members up, checks whether they are still running: whether their peer address
-// accepts a connection. Nothing is sent, so no certificate is needed.
+// Checks which members are still running, by connecting to their peer addresses. `tern member recover` does this before
+// it drops members from the cluster. Nothing is sent, so no certificate is needed.
 import KVCore
 import NIOCore
 import NIOPosix

@@ -30,6 +30,7 @@ package struct PastViews: Sendable {
         if rows.count > Self.viewsMax { rows.removeLast() }
     }
 
+    /// Drops the views that are compacted or have been idle for too long.
     package mutating func letGo(now: Int64, compacted: Revision) {
         rows.removeAll { $0.revision < compacted || now - $0.used > Self.idleMilliseconds }
     }

@@ -4,7 +4,7 @@ import KVCore
 import NIOCore
 import Raft
 
-/// The question: a frame in place of the hello.
+/// The request. It is sent as the first frame of a connection, in place of `PeerHello`.
 struct PeerFounding: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1004
     var cluster: UInt64
@@ -36,10 +36,11 @@ struct PeerFounding: Hashable {
     }
 }
 
-/// The answer.
+/// The response to `PeerFounding`.
 enum PeerFoundingAnswer: Hashable {
     case answer(FoundingAnswer)
-    /// The answering member has data of another cluster than the one that the asking member would found.
+    /// The responding member has data of the cluster with this ID, which is not the cluster that the requester would
+    /// bootstrap.
     case otherCluster(UInt64)
 
     func encode() -> [UInt8] {
@@ -101,8 +102,9 @@ extension PeerFounding {
         }
     }
 
-    /// Asks a peer that does not support `PeerFounding`. A peer that does support it may merely have exited before
-    /// responding; its answer to the older request must not be trusted, because it would hide its data.
+    /// Falls back to `PeerInquiry` for a peer that closed the connection on `PeerFounding`. First checks that the peer
+    /// really is an older version, because a current peer may merely have exited before responding. A current peer's
+    /// answer to `PeerInquiry` must not be used: that answer would not reveal that the peer has data.
     private func askAsBefore(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> FoundingAnswer {

@@ -62,7 +62,7 @@ enum PeerProtocolError: Error, CustomStringConvertible {
     }
 }
 
-/// Cuts the incoming bytes into frames; reads only on its event loop.
+/// Splits the incoming bytes into frames. Confined to the connection's event loop.
 final class FrameReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private var pending = ByteBuffer()

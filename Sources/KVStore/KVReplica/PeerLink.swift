@@ -14,7 +14,7 @@ import System
 /// Confined to the event loop; unchecked because NIO's closures are `Sendable`.
 final class PeerLink: @unchecked Sendable {
     static let backoffMillisecondsMax: Int64 = 500
-    /// A connection that ends sooner was refused by the other side.
+    /// A connection that ends within this time counts as refused by the peer.
     static let shortLifeMilliseconds: Int64 = 100
     let member: Member
     private let configuration: ReplicaConfiguration
@@ -25,12 +25,13 @@ final class PeerLink: @unchecked Sendable {
     private var channel: (any Channel)?
     private var isDialling = false
     private var isClosed = false
+    /// Whether messages were written since the last flush.
     private var isDirty = false
-    /// Whether there was a connection before this dial.
+    /// Whether the peer was connected earlier and has not been reported as gone since.
     private var wasConnected = false
     private var backoffMilliseconds: Int64 = 10
     private var connectedAt: Int64 = 0
-    /// The reason for having no connection that was logged last.
+    /// The last logged reason for having no connection.
     private var told: String?
 
     init(
@@ -106,8 +107,8 @@ final class PeerLink: @unchecked Sendable {
         eventLoop.scheduleTask(in: .milliseconds(wait)) { [self] in dial() }
     }
 
-    /// Handles a connection that the other side closed. Dialling again shows whether its process still lives. If the
-    /// connection was short-lived, the other side refused it.
+    /// Redials after the peer has closed the connection; the result shows whether the peer's process still runs. A
+    /// short-lived connection counts as a refusal, and is redialled only after the back-off.
     private func ended(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
         channel = nil

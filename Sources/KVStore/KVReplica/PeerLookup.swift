@@ -9,7 +9,7 @@ import NIOSSL
 import NetPKI
 import Raft
 
-/// The question: a frame in place of the hello.
+/// The request for the cluster's ID and members. It is sent as the first frame, in place of `PeerHello`.
 package struct PeerLookup: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1001
     var cluster: UInt64
@@ -31,7 +31,7 @@ package struct PeerLookup: Hashable {
         return writer.bytes
     }
 
-    /// Whether a first frame is the question with this magic number.
+    /// Whether a connection's first frame begins with this magic number, which identifies the type of request.
     static func begins(_ bytes: [UInt8], with magic: UInt64) -> Bool {
         var reader = ByteReader(bytes)
         do throws(DecodeError) { return try reader.fixed() == magic } catch { return false }
@@ -45,7 +45,7 @@ package struct PeerLookup: Hashable {
     }
 }
 
-/// The answer.
+/// The response to `PeerLookup`: the cluster's ID, its members and its witness.
 package struct PeerDirectory: Hashable, Sendable {
     package var cluster: UInt64
     package var members: [Member]
@@ -61,7 +61,7 @@ package struct PeerDirectory: Hashable, Sendable {
         var writer = ByteWriter()
         writer.put(fixed: cluster)
         writer.put(list: members) { $0.put($1) }
-        // Programs that know no witness stop reading before this.
+        // The witness comes last and is omitted if there is none, as in the format of older Tern versions.
         if let witness { writer.put(fixed: witness.rawValue) }
         return writer.bytes
     }
@@ -75,10 +75,11 @@ package struct PeerDirectory: Hashable, Sendable {
     }
 }
 
-/// The question whether a member has taken part: if it has and its disk is empty, it must not vote again.
+/// Asks whether a member has ever voted or stored an entry. If so, and its disk is now empty, the member must not vote
+/// again.
 package struct PeerInquiry: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1002
-    /// An ID of no member: programs that know `PeerFounding` answer that it took part.
+    /// A sentinel ID that probes the peer's version. Peers that support `PeerFounding` answer `true` for it.
     static let knowsFounding = PeerID(.max)
     var cluster: UInt64
     var member: PeerID
@@ -141,7 +142,7 @@ extension PeerDirectory {
 }
 
 extension PeerLookup {
-    /// One question and its answer on its own connection.
+    /// Opens a connection, sends one request frame, and returns the response frame.
     static func ask(
         _ question: [UInt8], host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> [UInt8] {

@@ -4,7 +4,7 @@ import KVCore
 import NIOCore
 import Raft
 
-/// The question: a frame in place of the hello.
+/// The request. It is sent as the first frame of a connection, in place of `PeerHello`.
 package struct PeerReentry: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1005
     /// The cluster's ID as configured.
@@ -33,8 +33,8 @@ package struct PeerReentry: Hashable {
         return writer.bytes
     }
 
-    /// Asks one member, which may need some seconds to agree with the others. Programs that do not know this request
-    /// refuse it.
+    /// Sends the request to one member, which may need some seconds to commit the change. Older Tern versions refuse
+    /// it.
     package func ask(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64 = 40
     ) async throws -> PeerReentryAnswer {
@@ -44,9 +44,9 @@ package struct PeerReentry: Hashable {
     }
 }
 
-/// The answer.
+/// The response to `PeerReentry`.
 package enum PeerReentryAnswer: Hashable, Sendable {
-    /// The asking member is now a learner under this ID, and replaces its earlier self once it votes.
+    /// The requester is now a learner with this new ID. Its old ID is removed once the learner is promoted to a voter.
     case taken(PeerID)
     /// The reason, in words for the operator.
     case refused(String)

@@ -16,10 +16,12 @@ struct PeerTransportEvents {
     var received: (PeerMessage, PeerID) -> Void
     /// All messages of one read were delivered.
     var batchEnded: () -> Void
+    /// Messages to this peer may have been lost.
     var dropped: (PeerID) -> Void
     var connected: (PeerID) -> Void
+    /// The peer's process is probably gone: its connection ended and a new one was refused.
     var connectionLost: (PeerID) -> Void
-    /// All known members, for a joining one.
+    /// Returns all known members, for a member that is joining.
     var directory: () -> PeerDirectory
     /// Whether a member has voted or stored an entry, as far as known here; nil if that is not known yet.
     var tookPart: (PeerID) -> Bool?
@@ -29,7 +31,7 @@ struct PeerTransportEvents {
     var reentry: (PeerReentry, @escaping @Sendable (PeerReentryAnswer) -> Void) -> Void
     /// Whether a peer is unknown as a member here.
     var isStranger: (PeerID) -> Bool
-    /// A member was recovered as a new cluster with this ID: the old cluster was given up.
+    /// Reports that this peer was recovered as a new cluster with the given ID, which replaces the old cluster.
     var superseded: (PeerID, UInt64) -> Void
 }
 
@@ -69,7 +71,7 @@ final class PeerTransport: @unchecked Sendable {
             identity: identity, clientCAPEM: tls.authorityPEM, policy: .required, alpn: [], rules: tls.rules)
     }
 
-    /// Listens; answers the bound port.
+    /// Starts listening, and returns the bound port.
     func listen() -> EventLoopFuture<Int> {
         let bootstrap = ServerBootstrap(group: eventLoop)
             .serverChannelOption(.backlog, value: 64)
@@ -159,7 +161,7 @@ final class PeerTransport: @unchecked Sendable {
         }
     }
 
-    /// Tells a member of the cluster that this one replaces that its cluster was given up.
+    /// Tells a peer of the old cluster that a recovery has replaced that cluster, and closes the connection.
     private func end(_ hello: PeerHello, _ channel: any Channel) {
         configuration.logger.notice(
             "a member of the cluster before the recovery is told to end", metadata: ["peer": "\(hello.from)"])
@@ -196,7 +198,7 @@ final class PeerTransport: @unchecked Sendable {
             onBatchEnd: events.batchEnded,
             onEnd: { [self] error in
                 late.cancel()
-                // These closures hold the reader, which holds them.
+                // Breaks the reference cycle between these closures and the reader.
                 session.greeted = {}
                 session.admit = {}
                 inbound.removeValue(forKey: key)
@@ -210,7 +212,8 @@ final class PeerTransport: @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
-    /// A peer with any certificate of the CA gets this far; see `docs/decisions/0018`.
+    /// Throws unless the peer's certificate has one of the allowed names. The TLS handshake has checked only that the
+    /// peer CA signed the certificate; see `docs/decisions/0018`.
     private static func admit(
         _ verdict: PeerVerdict, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
     ) throws {
@@ -224,7 +227,7 @@ final class PeerTransport: @unchecked Sendable {
 
     private func received(_ bytes: [UInt8], _ session: InboundPeer, _ channel: any Channel) throws {
         if let sender = session.sender {
-            // Counted only once the sender is known as a member.
+            // Traffic is counted only once the sender is known as a member.
             if session.tally == nil, links[sender] != nil { session.tally = figures.tally(sender) }
             session.tally?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
             return events.received(try PeerMessage(decoding: bytes), sender)
@@ -250,7 +253,7 @@ final class PeerTransport: @unchecked Sendable {
                 "a peer connected that is not known as a member",
                 metadata: ["address": "\(address)", "peer": "\(hello.from)"])
         }
-        // Its process lives: dial it without further waiting.
+        // The hello shows that the peer is running, so dial it now instead of waiting for the back-off.
         links[hello.from]?.dial()
     }
 }

@@ -14,7 +14,7 @@
 
         static let present = getenv("TERN_PLANTED_MISTAKE").flatMap { PlantedMistake(rawValue: String(cString: $0)) }
 
-        /// The answer that the leader takes for granted.
+        /// Returns the response that the faulty leader pretends to have received for this message.
         fileprivate func answer(to body: Message.Body) -> Message.Body? {
             switch (self, body) {
             case (.acknowledgesUnreplicated, .append(let append)):

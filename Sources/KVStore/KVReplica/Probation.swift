@@ -51,7 +51,8 @@ struct Probation: Sendable {
         }
     }
 
-    /// Asks one peer until it answers. `waits`: it has just answered this question.
+    /// Asks one peer until it answers. With `waits`, pauses first, because the peer has just answered in the same
+    /// round.
     private func ask(_ peer: PeerAddress, round: Int, waits: Bool = false) async -> Answer? {
         let inquiry = PeerFounding(cluster: configuration.clusterID, question)
         var reported = ContinuousClock.now
@@ -64,8 +65,8 @@ struct Probation: Sendable {
                     seconds: Self.answerSeconds)
                 return Answer(peer: peer, asked: round, answer: answer)
             } catch {
-                // Other members may start later. One that refuses this one's certificate or has other data will not
-                // change its answer.
+                // An unreachable peer may just start later, so it is logged only now and then. A peer that refuses this
+                // member's certificate or has other data will not change, so it is logged at once.
                 let isHopeless = isNews && (PeerLink.isRefusedByTLS(error) || error is PeerProtocolError)
                 if isHopeless || ContinuousClock.now - reported >= .seconds(Self.reportSeconds) {
                     (reported, isNews) = (.now, false)

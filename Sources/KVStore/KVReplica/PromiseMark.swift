@@ -3,11 +3,12 @@
 import Raft
 import System
 
-/// Whether the member of a data directory may have given promises.
+/// Records whether the member of a data directory may have promised not to vote.
 package enum PromiseMark {
     package static let fileName = "promises"
 
-    /// The settings that a member of this directory starts with.
+    /// Returns the Raft settings to start with. With lease reads, writes the marker file. Without them, sets
+    /// `mayHavePromised` if the file exists.
     package static func settings(
         _ settings: RaftSettings, in directory: String
     ) throws(ConfigurationError) -> RaftSettings {
@@ -17,7 +18,7 @@ package enum PromiseMark {
             changed.mayHavePromised = Files.exists(path)
             return changed
         }
-        // Also when it is there already: an earlier start may have ended before it was durable.
+        // Writes the file even if it exists, because an earlier start may have ended before syncing it.
         do throws(FileError) { try Files.write("", to: path, mode: 0o600, isDurable: true) } catch {
             throw ConfigurationError("\(error)")
         }

@@ -20,6 +20,6 @@ struct Published: Sendable {
         wasRead = false
     }
 
-    /// Releases the snapshot, so that the next change copies nothing.
+    /// Releases the snapshot, so that the next change of the state needs no copy-on-write copy.
     mutating func letGo() { snapshot = Self.none }
 }

@@ -12,8 +12,8 @@ extension Replica {
     /// Call it only when `KVView.allowsAuth` is true.
     package func setAuth(_ record: AuthRecord) async throws(ProposeError) { _ = try await execute(.setAuth(record)) }
 
-    /// Executes a transaction that this version of the users and roles permits; nil stands for disabled authentication.
-    /// It is refused with `.authChanged` if that is no longer true.
+    /// Executes a transaction that was authorized under version `auth` of the users and roles; nil means that
+    /// authentication is disabled. Throws `.authChanged` if that version is no longer current.
     package func propose(_ txn: Txn, auth: UInt64?) async throws(ProposeError) -> TxnResult {
         guard txn.pastRanges.isEmpty else { return try await proposeWithPast(txn, fence: nil, auth: auth).get() }
         guard case .txn(let result) = try await execute(Command(txn, auth: auth)) else { throw .unknownOutcome }

@@ -10,7 +10,7 @@ import Synchronization
 /// Why history cannot be read.
 package enum HistoryError: Error, Hashable, Sendable {
     case refused(ReadError)
-    /// The disk failed, or is too far behind memory: may be tried again.
+    /// The disk failed, or lags too far behind the state in memory. The caller may retry.
     case unavailable(String)
 }
 
@@ -18,8 +18,9 @@ extension Replica {
     private static let lagMilliseconds = 20
     private static let lagRoundsMax = 250
 
-    /// The store at an earlier revision, correct within the range: from memory at once if that reaches far enough,
-    /// otherwise from disk. `done` is called on the caller's thread or on one of this module's.
+    /// Builds a view of the store at an earlier revision; only the keys in `range` are guaranteed to be correct. Uses
+    /// the history in memory if it reaches back far enough, and otherwise the disk. `done` is called on the caller's
+    /// thread or on a pool thread.
     package func view(
         at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
     ) {
@@ -49,7 +50,7 @@ extension Replica {
             while let through = past.needsThrough {
                 guard let store = loop.stateStore.withLock({ $0 }) else { return .failure(.unavailable("stopped")) }
                 historyReads.count()
-                // Asked before the read: changes that are written in between are not missing.
+                // Fetched before the history, so that changes written in between are not mistaken for a gap.
                 let written = store.writtenRevision
                 let items = try store.history(after: past.seen, through: through)
                 if items.isEmpty {
@@ -66,12 +67,13 @@ extension Replica {
         return .success(view)
     }
 
-    /// The history was compacted, or never received: a snapshot brings only recent changes.
+    /// Returns the error for history that this member lacks. The history was compacted, or the member caught up from a
+    /// snapshot, which contains only recent changes.
     private func missing(after revision: Revision) -> HistoryError {
         .refused(.compacted(max(view().compactRevision, revision.next)))
     }
 
-    /// Changes after the revision are no longer in memory, but still on disk.
+    /// Whether the changes after this revision are no longer in memory, but still on disk.
     func isOnlyOnDisk(_ after: Revision) -> Bool {
         let snapshot = loop.published.withLock { $0.read() }
         return ReplicaLoop.isOnlyOnDisk(after, floor: snapshot.windowFloor, compacted: snapshot.view.compactRevision)
@@ -99,7 +101,8 @@ extension Replica {
         }
     }
 
-    /// Returns the delivery that ends the watch; nil when it continues in memory or was cancelled.
+    /// Sends a watch its history from disk, piece by piece. Returns the final delivery if the watch must end. Returns
+    /// nil if the watch has caught up and continues from memory, or was cancelled.
     private func replayFromDisk(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
@@ -177,7 +180,7 @@ extension Replica {
             historyReads.count()
             let items = try store.history(after: after, through: through)
             loop.passes.withLock { passes in
-                // Keeps no pieces of a state that was replaced meanwhile.
+                // Does not cache history of a state that a snapshot has replaced meanwhile.
                 guard generation == loop.generation.load(ordering: .acquiring) else { return }
                 passes.add(items, after: after)
             }

@@ -6,8 +6,8 @@ import Logging
 import Raft
 
 extension Replica {
-    /// Returns when the directory knows this member and it has the role that it was added for, or when the replica
-    /// ends.
+    /// Publishes this member's name and client URLs, and promotes a temporary learner. Retries until that has succeeded
+    /// or the replica ends.
     package func settleIn(clientURLs: [String]) async {
         while !loop.isEndedOutside {
             if await isUpToDate(), await hasSettled(clientURLs) { return }
@@ -23,8 +23,8 @@ extension Replica {
         return true
     }
 
-    /// This member's entry in the directory. nil until the leader has written it; that write would overwrite an earlier
-    /// update.
+    /// This member's entry in the directory; nil until the leader has written the entry. The member must not update the
+    /// entry before then, because the leader's write would overwrite the update.
     private func entered() async -> Member? {
         let id = configuration.id
         guard !configuration.raft.isWitness else { return await directory().first { $0.id == id } }
@@ -46,7 +46,8 @@ extension Replica {
                 try await updateMember(told)
             }
             if here.role == .learner, !here.staysLearner { try await promoteMember(configuration.id) }
-            // Removes this member's earlier IDs. Only a leader of an older version leaves them after the promotion.
+            // Removes this member's earlier IDs. They remain after the promotion only if the leader runs an older Tern
+            // version.
             let id = configuration.id
             for replaced in await loop.call(orElse: [], { $0.core.replaced(by: id) }) {
                 try await removeMember(replaced)

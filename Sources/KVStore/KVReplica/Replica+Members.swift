@@ -1,5 +1,5 @@
-// Changes of members and transfer of leadership, as operations that return when the configuration shows their effect,
-// or fail after a limited time. A request may be sent more than once: repeating a fulfilled one is harmless.
+// Membership changes and leadership transfer. Each operation returns when the Raft configuration shows its effect, or
+// fails after a timeout. A request may be sent more than once, because repeating a completed change is harmless.
 import KVCore
 import Raft
 
@@ -42,7 +42,7 @@ extension Replica {
     package func removeMember(_ peer: PeerID) async throws(ProposeError) {
         let isOwn = peer == configuration.id
         try await fulfil(.remove(peer)) { loop in
-            // A removed member may not learn that its removal is committed.
+            // A member that removes itself may never learn of the commit, so it checks its uncommitted configuration.
             let members = isOwn ? loop.core.raft.configuration : loop.core.committedConfiguration
             return !members.contains(peer)
         }
@@ -85,7 +85,7 @@ extension Replica {
         throw wasAsked ? .unknownOutcome : .noLeader
     }
 
-    /// The loop publishes at the end of each round: afterwards `members()` and `status` show all earlier changes.
+    /// Waits until `members()` and `status` show all earlier changes. The loop publishes them at the end of each round.
     private func published() async { await loop.call(orElse: ()) { _ in } }
 
     /// Before a graceful shutdown, transfers leadership to another voter, if there is one.
@@ -100,7 +100,7 @@ extension Replica {
             if await loop.call(orElse: true, { !$0.core.raft.isLeader }) { break }
             do { try await Task.sleep(for: .milliseconds(5)) } catch { break }
         }
-        // Gives the news of the new leader time to arrive; proposals made here are then sent to it.
+        // Waits briefly to learn the new leader, so that this member's pending proposals are forwarded to it.
         do { try await Task.sleep(for: .milliseconds(20)) } catch { return }
     }
 }

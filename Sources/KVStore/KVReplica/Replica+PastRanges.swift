@@ -17,7 +17,7 @@ extension Replica {
             }
             var missing: [RangeRequest] = []
             let filled = txn.filled(try result.get(), answers, missing: &missing)
-            // Ranges at revisions that did not exist yet when the transaction was proposed.
+            // Reads the ranges whose revisions did not exist yet when the transaction was proposed.
             for request in missing where answers[request] == nil {
                 do throws(ProposeError) { answers[request] = try await past(request) } catch { throw .unknownOutcome }
             }

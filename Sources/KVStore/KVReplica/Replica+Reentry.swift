@@ -6,7 +6,8 @@ import Raft
 import Synchronization
 
 extension Replica {
-    /// Adds a member again that has lost its data. `peer` is its earlier ID, or the ID that its flags give.
+    /// Adds a member that has lost its data as a new learner. `peer` is the member's old ID, or the ID derived from its
+    /// flags.
     func readmit(_ peer: PeerID) async -> PeerReentryAnswer {
         guard readmitting.withLock({ $0.insert(peer).inserted }) else { return .refused("it is being added already") }
         defer { readmitting.withLock { _ = $0.remove(peer) } }
@@ -15,7 +16,7 @@ extension Replica {
         }
         do throws(ProposeError) {
             try await barrier()
-            // Learners at its address: IDs that it was given before and never used as a voter.
+            // Removes learners at the same address, which are left over from earlier attempts to rejoin.
             for learner in status.members
             where learner.role == .learner && learner.host == earlier.host && learner.port == earlier.port {
                 try await removeMember(learner.id)
@@ -33,7 +34,7 @@ extension Replica {
         }
     }
 
-    /// The member with this ID. A removed one stays out until an operator adds it.
+    /// Finds the member with this ID. Returns nil for a removed member, which only an operator may add again.
     private func earlierMember(_ peer: PeerID) async -> Member? {
         let configured = configuration.initialPeers.first { $0.id == peer }?.member
         return await loop.call(orElse: nil) { loop in
@@ -42,8 +43,8 @@ extension Replica {
         }
     }
 
-    /// Builds the error for a lost majority, with the command that recovers from it. Also logs it here, on a member
-    /// that has data.
+    /// Returns the error message for a lost majority, with the command that recovers from it. Also logs the message, at
+    /// most once a minute, because the command must run on this member.
     private func missingMajority(_ lost: Member) -> String {
         let why = """
             \(configuration.name) has data, but no majority of the members has: \(lost.name) lost its disk. Start the \

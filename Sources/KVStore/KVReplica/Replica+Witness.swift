@@ -6,8 +6,9 @@ import NIOCore
 import Raft
 
 extension Replica {
-    /// Describes how another running member's witness setting differs from this one's. Returns nil if none differs, if
-    /// there is a leader, or if this member was ever part of a cluster: then the other member's flags are wrong.
+    /// Describes how another running member's witness setting differs from this member's. Returns nil if no setting
+    /// differs. Also returns nil if this member has a leader, has applied entries or is joining, because a difference
+    /// is then the other member's fault.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         guard status.leader == nil, status.appliedIndex == .zero, !configuration.joins else { return nil }
         var changed = configuration
@@ -17,9 +18,9 @@ extension Replica {
 }
 
 extension ReplicaConfiguration {
-    /// Asks the other members, before a member without data starts, whether they contradict its witness setting.
-    /// Members that do not answer do not count, nor do members of the same cluster, which may have replaced its witness
-    /// since.
+    /// Asks the other members for their witness, before a member without data starts, and describes a difference.
+    /// Members that do not answer are ignored. So are members with the same cluster ID, because a running cluster may
+    /// have replaced its witness.
     package func contradictedWitness(group: any EventLoopGroup) async -> String? {
         let others = initialPeers.filter { $0.id != id }
         return await withTaskGroup(of: String?.self) { tasks in

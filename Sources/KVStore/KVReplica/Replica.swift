@@ -36,8 +36,8 @@ package final class Replica: Sendable {
         }
     }
 
-    /// Listens for peers and takes part: votes, and acknowledges entries. Returns when its state is read and can be
-    /// served; `onLeadership` reports the leader.
+    /// Starts listening for peers, voting and acknowledging entries. Returns when the state has been read from disk and
+    /// can be served. There may be no leader yet; `onLeadership` reports one.
     package func start() async throws {
         loop.readmission.withLock { readmission in
             readmission = .init { [weak self] peer in await self?.readmit(peer) ?? .refused("it ends") }
@@ -70,13 +70,13 @@ package final class Replica: Sendable {
 
     package var figures: ReplicaFigures { loop.figures }
 
-    /// Measures round trips; `figures` has them soon after.
+    /// Starts measuring the round-trip times to the peers. The results appear in `figures` shortly afterwards.
     package func measurePeers() { loop.post(.run { $0?.measurePeers() }) }
 
     // MARK: Writes
 
-    /// Executes the transaction once, or says why not. `fence`: it has no effect unless the leader's term at append
-    /// equals it.
+    /// Executes the transaction at most once. With a `fence`, the transaction takes effect only if the leader appends
+    /// it in that term.
     package func propose(_ txn: Txn, fence: Term? = nil) async throws(ProposeError) -> TxnResult {
         let result = await withUnsafeContinuation {
             (waiting: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
@@ -93,7 +93,7 @@ package final class Replica: Sendable {
         Task { done(await proposeWithPast(txn, fence: fence)) }
     }
 
-    /// Ranges at past revisions get empty answers.
+    /// Proposes the transaction as it is. Reads at past revisions get empty results, which `proposeWithPast` fills in.
     func proposeWhole(
         _ txn: Txn, fence: Term?, auth: UInt64? = nil,
         _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
@@ -124,7 +124,7 @@ package final class Replica: Sendable {
         return (id, ttl / 1000)
     }
 
-    /// Answers the renewed lifetime in seconds; refused with `.leaseNotFound` when it is gone.
+    /// Renews the lease and returns its TTL in seconds. Throws `.leaseNotFound` if the lease is gone.
     package func keepAlive(_ id: LeaseID) async throws(ProposeError) -> Int64 {
         let result = await withUnsafeContinuation {
             (waiting: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
@@ -140,7 +140,7 @@ package final class Replica: Sendable {
     /// Ends the lease and deletes its keys.
     package func revokeLease(_ id: LeaseID) async throws(ProposeError) { _ = try await execute(.revokeLease(id)) }
 
-    /// One lease of the local state, with log time now.
+    /// Returns a lease from the local state, and the current log time (the clock by which leases expire).
     package func lease(
         _ id: LeaseID
     ) async throws(ProposeError) -> (lease: Lease?, logTimeMilliseconds: Int64) {
@@ -151,7 +151,7 @@ package final class Replica: Sendable {
         return found
     }
 
-    /// The leases of the local state, with their keys, and log time now (for remaining lifetimes).
+    /// Returns all leases of the local state with their keys, and the current log time for computing remaining TTLs.
     package func leases() async throws(ProposeError) -> (leases: [Lease], logTimeMilliseconds: Int64) {
         let found: ([Lease], Int64)? = await loop.call(orElse: nil) {
             ($0.core.state.leases.sorted, $0.core.state.logTime)
@@ -170,7 +170,7 @@ package final class Replica: Sendable {
 
     // MARK: Reads
 
-    /// Afterwards `view()` shows everything that was committed before the call.
+    /// A linearizable read barrier: waits until `view()` shows everything that was committed before the call.
     package func barrier() async throws(ProposeError) {
         let result = await withUnsafeContinuation { (waiting: UnsafeContinuation<Result<Void, ProposeError>, Never>) in
             barrier { waiting.resume(returning: $0) }
@@ -183,7 +183,8 @@ package final class Replica: Sendable {
         loop.post(.read { failure in done(failure.map { .failure(ProposeError($0)) } ?? .success(())) })
     }
 
-    /// Whether this replica itself answers, whatever state the others are in. `done` is called on the replica's thread.
+    /// Checks that this replica's event loop responds, without contacting other members. `done` is called on the
+    /// replica's thread.
     package func ping(_ done: @escaping @Sendable (ProposeError?) -> Void) {
         loop.post(.ping { failure in done(failure.map { ProposeError($0) }) })
     }
@@ -200,7 +201,7 @@ package final class Replica: Sendable {
         if let known = loop.pastViews.withLock({ $0.find(revision, now: now) }) { return known }
         let view = try snapshot.view(at: revision)
         loop.pastViews.withLock { views in
-            // Keeps no view of a state that was replaced meanwhile.
+            // Does not cache a view of a state that a snapshot has replaced meanwhile.
             guard generation == loop.generation.load(ordering: .acquiring) else { return }
             views.add(revision, view, now: now)
         }
@@ -212,7 +213,7 @@ package final class Replica: Sendable {
         await loop.call(orElse: (.zero, 0)) { ($0.core.state.appliedIndex, $0.core.state.stateHash) }
     }
 
-    /// For tests: changes the state as a flipped bit in memory does.
+    /// For tests: corrupts the state, as a flipped bit in memory would.
     package func flipState() async { await loop.call(orElse: ()) { $0.core.flipState() } }
 
     // MARK: Changes
@@ -223,12 +224,12 @@ package final class Replica: Sendable {
         _ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> WatchID { watch(range, after: after, isWritable: { true }, deliver) }
 
-    /// The same; `isWritable` slows down deliveries from disk.
+    /// Starts a watch with backpressure: the replay from disk pauses while `isWritable` returns false.
     package func watch(
         _ range: KeyRange, after wished: Revision?, isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> WatchID {
-        // The first revision has no changes: it is that of an empty store.
+        // Revision 1 is the empty store and has no changes, so no watch needs to start before it.
         let after = wished.map { max($0, Revision(1)) }
         let id = WatchID(rawValue: lastWatch.add(1, ordering: .relaxed).newValue)
         guard let after else {
@@ -250,14 +251,14 @@ package final class Replica: Sendable {
         loop.post(.cancel(watch))
     }
 
-    /// Calls `body` on the replica's thread, after all earlier inputs; never when the replica has ended.
+    /// Calls `body` on the replica's thread after all earlier inputs. Does not call `body` if the replica has ended.
     package func afterInputs(_ body: @escaping @Sendable () -> Void) { loop.post(.run { if $0 != nil { body() } }) }
 
     // MARK: Leadership
 
     package var status: ReplicaStatus { loop.status.withLock { $0 } }
 
-    /// The values of `status` that every answer to a client contains, without a copy of the rest.
+    /// The term and revision for response headers. Cheaper than copying the whole `status`.
     package var standing: (term: Term, revision: Revision) { loop.status.withLock { ($0.term, $0.revision) } }
 
     /// Whether the state is quarantined: it differs from the majority's and must not be served.
@@ -274,7 +275,7 @@ package final class Replica: Sendable {
 }
 
 extension ReplicaLoop {
-    /// Runs a body on the loop; `orElse` when it has ended.
+    /// Runs `body` on the event loop and returns its result. Returns `fallback` if the replica has ended.
     func call<T: Sendable>(orElse fallback: T, _ body: @escaping @Sendable (ReplicaLoop) -> T) async -> T {
         await withUnsafeContinuation { (waiting: UnsafeContinuation<T, Never>) in
             let input = ReplicaInput.run { loop in
@@ -301,7 +302,7 @@ extension ProposeError {
         }
     }
 
-    /// Refusals and fences are errors too.
+    /// Converts the result, and turns the outcomes `.refused` and `.fenced` into errors.
     static func checked(_ result: Result<Outcome, ReplicaFailure>) -> Result<Outcome, ProposeError> {
         switch result {
         case .failure(let failure): .failure(ProposeError(failure))

@@ -15,7 +15,7 @@ extension ReplicaConfiguration {
                 changed.raft.isWitness = raft.isWitness || (isNamed && !joins)
                 return changed
             }
-            // The directory of a witness always has an identity.
+            // A witness always has an identity file, so data without that file belongs to a data member.
             guard !isNamed else { throw contradiction("has the data of a member that is no witness") }
             return changed
         }
@@ -39,7 +39,8 @@ extension ReplicaConfiguration {
         )
     }
 
-    /// Stores a witness's identity before any other file: a later reader of the directory must not need the flags.
+    /// Writes a witness's identity file before any other file, so that the directory can be recognised as a witness's
+    /// without the flags.
     func remember() throws {
         guard raft.isWitness, try StoreIdentity(dataDirectory) == nil else { return }
         try DataDirectory.make(dataDirectory)

@@ -37,7 +37,7 @@ extension ReplicaConfiguration {
         raft.electionTicksMin = election / Int(tickMilliseconds)
         raft.electionTicksMax = 2 * raft.electionTicksMin
         raft.saveStallTicks = raft.electionTicksMax * usual.saveStallTicks / usual.electionTicksMax
-        // Requests outlive an election.
+        // Lets requests wait for a leader long enough to survive an election.
         holdMilliseconds = min(ReplicaLimits().answerMilliseconds, max(holdMilliseconds, Int64(3 * election)))
     }
 }

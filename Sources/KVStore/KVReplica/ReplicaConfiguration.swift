@@ -46,11 +46,12 @@ package struct ReplicaConfiguration: Sendable {
     package var dataDirectory: String
     package var id: PeerID
     package var name: String
-    /// The cluster's ID; only members with the same ID connect. A restored directory, or one that joined, has its own.
+    /// The cluster's ID; only members with the same ID connect. For a restored or joined member, the ID stored in the
+    /// data directory overrides this value.
     package var clusterID: UInt64
     /// The IDs of the clusters that this one replaces. Their members are asked to stop.
     var supersedes: [UInt64] = []
-    /// The cluster's ID by the flags; a joining member asks with it for the real one.
+    /// The cluster ID derived from the flags. A joining member presents it when it asks a peer for the actual ID.
     package var configuredClusterID: UInt64
     /// The members of a new cluster, this one included. Ignored when the data directory already has a log.
     package var initialPeers: [PeerAddress]
@@ -78,25 +79,25 @@ package struct ReplicaConfiguration: Sendable {
     package var diskFreeBytesMin = 0
     /// How much history this replica keeps when it leads.
     package var compaction = ReplicaLimits().compaction
-    /// Interval of the state database's syncs; the log before a sync may be removed.
+    /// The interval between syncs of the state database. After a sync, the log entries that it covers may be deleted.
     package var checkpointMilliseconds: Int64 = 5000
-    /// Entries kept in the log for followers that lag; one that lags more is sent a snapshot.
+    /// The number of log entries kept for lagging followers. A follower that lags further is sent a snapshot.
     package var logTailEntries = ReplicaLimits().logTailEntries
     /// Recent revisions in memory; older ones are read from the state database.
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = ReplicaLimits().applyKeysMax
-    /// The limit on the entries, changes and notices of one output.
+    /// The maximum amount of work in one output of the core, counted in entries, changes and watch notices.
     package var applyWorkMax = ReplicaLimits().applyWorkMax
     /// The entry format version that this member needs. The cluster moves to it once all members support it.
     package var versionWanted = EntryFormat.oldest
     /// The time limit of one round of the loop; long work continues in the next round.
     package var roundMilliseconds: Int64 = 20
-    /// A connection on the peer port that has not identified its peer by then is closed.
+    /// The time in which a connection on the peer port must identify its peer. After that, the connection is closed.
     package var helloMilliseconds: Int64 = 5000
     package var logger: Logger
-    /// The disk failed, or a message contradicted a committed entry: the process must end. Called once, on the
-    /// replica's thread.
+    /// Ends the process. Called once, on the replica's thread, for example if the disk fails or a message contradicts a
+    /// committed entry.
     package var fatal: @Sendable (String) -> Void = { _ in exit(1) }
     /// Called once on the replica's thread, before this member votes in a cluster that it founds with others.
     package var willFound: @Sendable () throws -> Void = {}
@@ -137,8 +138,9 @@ package struct ReplicaConfiguration: Sendable {
         return limits
     }
 
-    /// Reads by lease instead of rounds (`RaftSettings.leaseReads`). To be set on every member: one that gives no
-    /// promises does not count.
+    /// Lets the leader serve linearizable reads under a lease, without a round of heartbeats
+    /// (`RaftSettings.leaseReads`). Set this on every member: a follower without the setting does not count towards the
+    /// lease.
     package mutating func useLeaseReads() {
         raft.leaseReads = true
         raft.usesConnectionLossHint = false

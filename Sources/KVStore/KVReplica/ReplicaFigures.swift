@@ -5,7 +5,7 @@ import Synchronization
 
 /// A histogram of durations.
 package final class DurationHistogram: Sendable {
-    /// `buckets[i]`: observations of at most `bounds[i]` seconds and more than the bound before.
+    /// `buckets[i]` counts the observations above `bounds[i - 1]` and up to `bounds[i]` seconds.
     package struct Counts: Hashable, Sendable {
         package var buckets: [UInt64]
         package var sum = 0.0

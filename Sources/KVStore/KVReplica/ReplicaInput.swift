@@ -1,6 +1,6 @@
 // The mailbox of the replica's event loop. Callers on any thread take one lock, and wake the loop at most once per
-// batch. New requests are refused above `pendingProposalsMax`. Inputs that end work, such as cancelling a watch, are
-// always accepted: earlier requests bound their number.
+// batch. New requests are refused while `inputsMax` inputs are waiting. Cancellations, observers and rare internal
+// operations are not subject to that limit.
 import KVCore
 import Raft
 import Synchronization
@@ -11,18 +11,20 @@ typealias OutcomeHandler = @Sendable (Result<Outcome, ReplicaFailure>) -> Void
 enum ReplicaInput: Sendable {
     case propose(Command, fence: Term?, OutcomeHandler)
     case keepAlive(LeaseID, OutcomeHandler)
+    /// A linearizable read barrier. The closure gets nil once the local state has all earlier commits.
     case read(@Sendable (ReplicaFailure?) -> Void)
-    /// Asks only for an answer.
+    /// A liveness check. The loop calls the closure with nil at once, without contacting other members.
     case ping(@Sendable (ReplicaFailure?) -> Void)
     /// Starts a watch. `fromDisk` is called instead if memory no longer reaches back to the revision.
     case watch(
         WatchID, KeyRange, after: Revision?, @Sendable (WatchDelivery) -> Void, fromDisk: (@Sendable () -> Void)?)
     case cancel(WatchID)
+    /// Registers an observer, which gets the current leadership and then each change of it.
     case observe(@Sendable (ActingRole) -> Void)
     /// Runs any rare operation on the loop. The closure gets nil if the replica has stopped.
     case run(@Sendable (ReplicaLoop?) -> Void)
 
-    /// True for requests that can pile up, and so count for the limit.
+    /// Whether this input is refused when the mailbox is full. True for client requests, which can pile up.
     var isBounded: Bool {
         switch self {
         case .propose, .keepAlive, .read, .ping, .watch: true
@@ -30,7 +32,7 @@ enum ReplicaInput: Sendable {
         }
     }
 
-    /// Answers the input with a failure, without the loop.
+    /// Fails the input without running it on the loop.
     func refuse(_ failure: ReplicaFailure) {
         switch self {
         case .propose(_, _, let done), .keepAlive(_, let done): done(.failure(failure))
@@ -77,7 +79,7 @@ final class Mailbox: Sendable {
 
     var isClosed: Bool { box.withLock { $0.isClosed } }
 
-    /// Accepts no more inputs; returns those that wait.
+    /// Closes the mailbox to new inputs, and returns the inputs that are still waiting.
     func close() -> [ReplicaInput] {
         box.withLock { box in
             box.isClosed = true

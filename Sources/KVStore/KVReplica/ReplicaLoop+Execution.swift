@@ -4,7 +4,7 @@ import NIOCore
 import System
 
 extension ReplicaLoop {
-    /// Executes on another thread, so that other members still hear from this one.
+    /// Runs the command on the `apply` thread, so that the event loop keeps exchanging heartbeats meanwhile.
     func execute(_ execution: Execution) {
         let thread = executor ?? WorkerThread("apply")
         executor = thread
@@ -16,13 +16,13 @@ extension ReplicaLoop {
                 core.wake(at: Clock.milliseconds())
                 core.executed(done)
                 pump()
-                // The old state's memory is freed there, too.
+                // Frees the old state on the `apply` thread too, because freeing a large tree takes long.
                 thread.submit { withExtendedLifetime(before) {} }
             }
         }
     }
 
-    /// Does not wait for the running execution: its result is no longer needed.
+    /// Ends the `apply` thread without waiting for a running command, whose result is no longer needed.
     func endExecution() {
         _ = executor?.end(within: 0)
         executor = nil

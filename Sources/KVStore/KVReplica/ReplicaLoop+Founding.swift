@@ -23,8 +23,8 @@ extension ReplicaLoop {
             })
     }
 
-    /// Stores the others' directory IDs before this member votes: by them it later recognises a founder that was
-    /// delayed.
+    /// Records the founders' directory IDs on disk, and then starts to take part. By these IDs this member later
+    /// recognises a founder whose start was delayed.
     private func found(_ founders: Founders) {
         do {
             if !founders.isEmpty { try configuration.willFound() }

@@ -7,8 +7,9 @@ extension ReplicaLoop {
     /// The maximum number of entries that are applied in place while readers wait.
     private static let entriesInPlaceMax: UInt64 = 512
 
-    /// While a published snapshot exists, each change copies the nodes that it touches. If no reader has used the
-    /// current snapshot, it is released during the changes; a reader that comes meanwhile waits for the next one.
+    /// Takes the core's next output. While a published snapshot exists, each change must copy the tree nodes that it
+    /// touches. So if no reader has used the snapshot, it is released while the entries are applied. A reader that
+    /// arrives meanwhile waits for the new snapshot.
     func takeOutput() -> ReplicaOutput? {
         let waiting = core.raft.commitIndex.distance(after: core.state.appliedIndex)
         guard waiting > 0, waiting <= Self.entriesInPlaceMax, published.withLock({ !$0.wasRead }) else {

@@ -21,7 +21,8 @@ extension ReplicaLoop {
         if !waiting.isEmpty { putOff() }
     }
 
-    /// Takes all waiting inputs, or as many watches as a round has time for.
+    /// Handles the waiting inputs. Stops early, and leaves the rest waiting, when watches have used up the round's time
+    /// or deliveries.
     private func takeWaiting() {
         let inputs = waiting
         waiting = []
@@ -44,9 +45,9 @@ extension ReplicaLoop {
         look { $0.hasMoreToApply } && Clock.milliseconds() - began >= configuration.roundMilliseconds
     }
 
-    /// Schedules the next round; nothing continues before it. The delay is needed because the event loop looks at its
-    /// connections only when no task is due. The second `execute` puts the round behind the events that arrived
-    /// meanwhile. To be called at the end of a round, so that the delay is still to come.
+    /// Schedules the next round, and suspends all work until then. The delay is needed because the event loop polls its
+    /// connections only when no task is due. The nested `execute` puts the round behind the events that arrived
+    /// meanwhile. Call this at the end of a round, so that the round's own work does not use up the delay.
     func putOff() {
         guard !isPutOff, !isEnded else { return }
         isPutOff = true

@@ -1,5 +1,5 @@
-// Reading the state from disk at startup. A member with earlier data takes part by its log as soon as it listens, and
-// reads its state on a separate thread; the caller of `start` waits until both are done.
+// Reads the state from disk at startup, on a separate thread. Meanwhile a member with earlier data already votes and
+// acknowledges entries, for which it needs only its log. `Replica.start` waits until the state is read.
 import KVCore
 import KVDisk
 import Logging

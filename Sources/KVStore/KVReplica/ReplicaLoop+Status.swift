@@ -4,8 +4,8 @@ import Raft
 import Synchronization
 
 extension ReplicaLoop {
-    /// Reads the core in place. The compiler copies a large property of a class, with all its references, for each call
-    /// into another module, unless the access is exclusive.
+    /// Reads the core without copying it. The `inout` access is exclusive. Without that, the compiler would copy the
+    /// large `core` property, and retain all its references, for each call into another module.
     @inline(never)
     func look<Value>(_ read: (inout ReplicaCore) -> Value) -> Value { read(&core) }
 

@@ -24,7 +24,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var core: ReplicaCore
     let pastViews = Mutex(PastViews())
     let passes = Mutex(HistoryPasses())
-    /// How often the state was replaced by a leader's.
+    /// The number of times that a snapshot from the leader has replaced the state. Caches use it to detect stale data.
     let generation = Atomic<UInt64>(0)
     private var lastPastViews: Int64 = 0
     private var statesInstalled = 0
@@ -33,7 +33,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// The state database, for readers of history on other threads; nil once the replica has stopped.
     let stateStore: Mutex<StateStore?>
     private var directory: DataDirectory?
-    /// The storage until the start. `state` is nil when it is read after the start.
+    /// The opened storage, held from `init` until `start`. `state` is nil if the state is read after the start.
     private var beginning: (folder: ReplicaFolder, state: FoundState?)?
     var stateReading: StateReading?
     var stateOutcome: EventLoopFuture<Void>?
@@ -60,20 +60,20 @@ final class ReplicaLoop: @unchecked Sendable {
     private var isPumping = false
     /// The next round is scheduled, and continues with the waiting work.
     var isPutOff = false
-    /// The marker file still says that this member started empty and has not caught up.
+    /// Whether the data directory still has the marker of a member that started empty and has not caught up.
     private var isNewborn: Bool
-    /// This member has an empty disk, and does not know yet whether it had data before.
+    /// Whether this member has an empty disk and is still asking the others whether it has taken part before.
     private(set) var isOnProbation: Bool
     /// The data directory's founding mark; nil if it was created without one.
     var foundingMark: FoundingMark?
-    /// Adds a member that lost its disk again; set before the start.
+    /// The handler for peers that lost their disks and ask to rejoin. It is set before the start.
     let readmission = Mutex<Readmission?>(nil)
     struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
     var room: DiskRoom
     var lastLookAtRoom = Int64.min / 2
     var isLookingAtRoom = false
-    /// Rounds of the loop that take longer are counted, as all callers wait for them.
+    /// A round of the loop that takes longer than this is counted in `slowRoundsTotal`.
     private static let slowMilliseconds: Int64 = 100
     /// How long a shutdown waits for each of the disk's threads.
     static let endSeconds = 2
@@ -118,7 +118,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Starts the disk's threads, the transport and the clock; answers the bound peer port.
+    /// Starts the disk threads, the peer transport and the timer. Returns the bound peer port.
     func start() -> EventLoopFuture<Int> {
         eventLoop.flatSubmit { [self] in
             do { return try startHere() } catch { return eventLoop.makeFailedFuture(error) }
@@ -196,7 +196,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Measures round trips to the other members; `figures` has them soon after.
+    /// Starts measuring the round-trip times to the peers. The results appear in `figures` shortly afterwards.
     func measurePeers() { transport?.measure() }
 
     func wake() { eventLoop.execute { [self] in drain() } }
@@ -276,7 +276,7 @@ extension ReplicaLoop {
         Self.isOnlyOnDisk(after, floor: core.state.window.floor, compacted: core.state.compactRevision)
     }
 
-    /// Changes after the revision are no longer in memory, but still on disk.
+    /// Whether the changes after this revision are no longer in memory, but still on disk.
     static func isOnlyOnDisk(_ after: Revision, floor: Revision, compacted: Revision) -> Bool {
         after < floor && after.rawValue >= compacted.rawValue - 1 && after >= .zero
     }
@@ -292,8 +292,8 @@ extension ReplicaLoop {
 // MARK: Outputs
 
 extension ReplicaLoop {
-    /// Carries out the core's work until there is no more. Not before the start: earlier output, such as members or
-    /// saves, would be lost.
+    /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
+    /// because messages and saves would be lost without the transport and the log writer.
     func pump() {
         guard !isEnded, !isPumping, !isPutOff, transport != nil, !isOnProbation else { return }
         isPumping = true
@@ -332,7 +332,7 @@ extension ReplicaLoop {
         #if DEBUG
             forgeAnswers(to: output.messages)
         #endif
-        // Comes before the save with the state that replaces it.
+        // Marks the state as corrupt before queueing the save, which may carry the replacement state.
         if output.condemnsState { logWriter?.distrustState() }
         if let save = output.save {
             transport?.flush()
@@ -415,7 +415,7 @@ extension ReplicaLoop {
         }
     }
 
-    /// The disk or the protocol cannot be trusted any more: logs the reason once and ends the process.
+    /// Logs the reason and ends the process. Called when the disk or the protocol can no longer be trusted.
     func fatal(_ reason: String) {
         guard !isEnded else { return }
         configuration.logger.critical("the replica cannot go on", metadata: ["reason": "\(reason)"])

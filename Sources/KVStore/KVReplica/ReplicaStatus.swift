@@ -11,7 +11,7 @@ package enum ProposeError: Error, Sendable, Hashable {
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
-    /// The fence's term has ended: not executed.
+    /// The proposal was not executed, because the term given as its fence has ended.
     case fenced
     case noSpace
     case stopped
@@ -69,11 +69,11 @@ package struct ReplicaStatus: Sendable {
     package var isBehind = false
     /// The members with a wrong state, as far as this member knows.
     package var stateTroubles = StateTroubles()
-    /// This replica's state is quarantined: it differs from the majority's, and the leader's is being fetched.
+    /// Whether this replica's state differs from the majority's, so that the leader's state is being fetched.
     package var isQuarantined: Bool { stateTroubles.wrong.contains(id) }
     package var members: [ReplicaMember] = []
-    /// Whether this replica is a member and has a current or earlier state of the cluster. If not, it has nothing to
-    /// serve.
+    /// Whether this replica is a member and has received the cluster's state, even an outdated one. Otherwise it has
+    /// nothing to serve.
     package var hasJoined = false
     package var keyCount = 0
     package var stateBytes = 0

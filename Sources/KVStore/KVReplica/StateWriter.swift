@@ -12,11 +12,11 @@ import System
 final class StateWriter: @unchecked Sendable {
     /// Within one batch, several writes of a key become one disk write, and neighbouring keys share a page.
     static let batchMilliseconds: Int64 = 2000
-    /// More revisions or bytes are written sooner, so that they are on disk before the window of recent changes drops
-    /// them.
+    /// A batch is written early once it has this many revisions or bytes, so that its changes are on disk before the
+    /// in-memory window of recent changes drops them.
     static let batchRevisionsMax = EventWindow.revisionsMaxDefault / 2
     static let batchBytesMax = EventWindow.bytesMaxDefault / 4
-    /// When the log has grown by this much, the checkpoint that lets it be compacted comes sooner.
+    /// A checkpoint is made early once the Raft log has grown by this many bytes, so that the log can be compacted.
     static let logGrowthBytesMax = 8 << 20
     private let batchMilliseconds: Int64
     private let checkpointMilliseconds: Int64
@@ -80,8 +80,8 @@ final class StateWriter: @unchecked Sendable {
         }
     }
 
-    /// Compares with the log's size at the last checkpoint, so that a log that is always large does not ask for one
-    /// each time.
+    /// Whether the checkpoint interval has passed or the log has grown too much. Growth is measured since the last
+    /// checkpoint, so that a log that stays large does not trigger a checkpoint each time.
     private func isCheckpointDue(_ now: Int64, _ logBytes: Int) -> Bool {
         logBytesAtCheckpoint = min(logBytesAtCheckpoint, logBytes)
         return now - lastCheckpoint >= checkpointMilliseconds
@@ -106,7 +106,7 @@ final class StateWriter: @unchecked Sendable {
                 switch result {
                 case .success(let index):
                     if let index { durable(index) }
-                    // There was no space: a later checkpoint will do.
+                    // The checkpoint was skipped because the disk is full, so it must be tried again later.
                     if isCheckpoint, index == nil { isDirty = true }
                 case .failure(let error): if !isEnding.load(ordering: .relaxed) { failed(error) }
                 }
@@ -114,8 +114,7 @@ final class StateWriter: @unchecked Sendable {
         }
     }
 
-    /// A write on a full disk was rolled back: the same changes are tried until there is space. Memory serves
-    /// meanwhile.
+    /// Writes the changes, and retries while the disk is full. Meanwhile the replica keeps serving from memory.
     private func writeRetrying(_ changes: StateChanges) throws(DiskError) {
         try store.write(changes) {
             usleep(100_000)

@@ -14,7 +14,7 @@ package struct StoreExport: Sendable {
     package var applied: EntryID
     package var cluster: UInt64
     let store: StateStore
-    /// The latest times, whether or not they are on disk.
+    /// The times of the most recent revisions, which may not be on disk yet.
     let recentTimes: [RevisionTime]
 }
 

@@ -16,7 +16,8 @@ package struct StoreIdentity: Hashable, Sendable {
     package var cluster: UInt64
     package var member: PeerID
     package var isWitness: Bool
-    /// The clusters that this one replaces, the latest last: their members end when they connect to this one.
+    /// The IDs of the clusters that this cluster replaces, oldest first. Their members are told to stop when they
+    /// connect.
     package private(set) var supersedes: [UInt64]
     private static let supersedesMax = 16
 
@@ -66,13 +67,14 @@ package struct StoreIdentity: Hashable, Sendable {
         guard supersedes.count <= Self.supersedesMax else { throw ConfigurationError("\(path) is malformed") }
     }
 
-    /// The directory has a state.
+    /// Whether the directory contains a state database or a member list.
     package static func hasData(_ directory: String) -> Bool {
         ["state.sqlite", "members"].contains { access("\(directory)/\($0)", F_OK) == 0 }
     }
 
-    /// Writes the identity durably. `making`, if given, creates the data in between, and the directory is refused until
-    /// both are complete. Without it, an interrupted write leaves the directory as it was.
+    /// Writes the identity durably. If `making` is given, that closure creates the directory's data, and the directory
+    /// is refused at startup until both data and identity are complete. Without `making`, an interrupted write leaves
+    /// the directory as it was.
     package func write(to directory: String, making: (() throws -> Void)? = nil) throws {
         let old = supersedes.map { "\nsupersedes \(String($0, radix: 16))" }.joined()
         let text = """

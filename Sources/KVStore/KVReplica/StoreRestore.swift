@@ -20,8 +20,9 @@ package struct NewStore: Sendable {
         self.revision = revision
     }
 
-    /// Makes the data directory of one of the members; all of them must be made from the same store. A witness's has
-    /// none of the keys. `supersedes`: the clusters that the new one replaces. Throws when there is data already.
+    /// Creates the data directory of the member `me`. All members' directories must be created from the same
+    /// `NewStore`. A witness's directory gets no keys. `supersedes` lists the IDs of the clusters that the new cluster
+    /// replaces. Throws if the directory already has data.
     package func write(
         to directory: String, members: [Member], me: PeerID, cluster: UInt64, witness: PeerID? = nil,
         supersedes: [UInt64] = []
@@ -62,7 +63,7 @@ package struct StoppedStore: Sendable {
     package let identity: StoreIdentity?
     /// Entries of the log that were not known to be committed.
     package let uncommitted: UInt64
-    /// The log ends below its mark.
+    /// Whether the log has lost entries: it ends before the position recorded in `raft.mark`.
     package let isDamaged: Bool
     /// The IDs of its cluster and of those that it replaced, as far as known.
     package var clusters: [UInt64] {
@@ -108,7 +109,8 @@ package struct StoppedStore: Sendable {
             store: disk.state, recentTimes: [])
     }
 
-    /// All data of this member, for a new cluster. Throws when the new revision is impossible.
+    /// Returns this member's data as the initial data of a new cluster, with the revision raised by `bump`. Leases get
+    /// their full TTL again. Throws if `bump` is negative or too large.
     package func begin(after bump: Int64) throws(ConfigurationError) -> NewStore {
         let (revision, isTooLarge) = machine.revision.rawValue.addingReportingOverflow(bump)
         guard bump >= 0, !isTooLarge, revision < Self.revisionMax else {

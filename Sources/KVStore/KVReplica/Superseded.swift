@@ -6,7 +6,7 @@ import Glibc
 import KVCore
 import System
 
-/// The answer to a hello in the name of a replaced cluster.
+/// The response to a hello that carries the ID of a replaced cluster.
 package struct SupersededNotice: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1003
     package var old: UInt64
@@ -32,8 +32,8 @@ package struct SupersededNotice: Hashable {
     }
 }
 
-/// The mark that this leaves in the data directory, so that the member stays stopped even when it cannot reach the
-/// others.
+/// The marker file that a member writes when it gets a `SupersededNotice`. The file keeps the member from starting
+/// again, even if the recovered cluster is unreachable then.
 package enum SupersededMark {
     package static let fileName = "superseded"
 

@@ -17,7 +17,7 @@ package final class Ticker: @unchecked Sendable {
         self.tick = tick
     }
 
-    /// The next tick comes one wait from now, whatever was due before.
+    /// Cancels the scheduled tick, and schedules a new one after the interval that `wait` returns.
     package func restart() {
         guard !isStopped else { return }
         next?.cancel()

@@ -37,8 +37,8 @@ final class WorkerThread: Sendable {
         pthread_detach(thread)
     }
 
-    /// The niceness of the threads that heartbeats, votes and acknowledgements depend on. The process may have many
-    /// others.
+    /// The niceness of the threads that heartbeats, votes and acknowledgements depend on. It gives them priority over
+    /// the process's many other threads.
     static let urgent: Int32 = -10
 
     /// Sets the name that tools show for the current thread; otherwise they show that of its creator.

@@ -39,8 +39,9 @@ extension AuthTable {
 }
 
 extension SnapshotContents {
-    /// Prepares the users for a restore, and returns those that need a new password afterwards. Throws if the store
-    /// could not hold them, or if the restored cluster would need a password of `root` that it cannot verify.
+    /// Prepares the users for a restore, and returns those that need a new password afterwards. Throws if users and
+    /// roles exceed the size limit, or if authentication is enabled and `root` has an etcd password hash, which Tern
+    /// cannot verify.
     package mutating func adoptUsers(rootPassword: [UInt8]?) throws -> [Key] {
         if let rootPassword {
             guard auth.users[AuthTable.root]?.hasNoPassword == false else {

@@ -49,6 +49,7 @@ package final class BoltReader {
         guard let found else { return false }
         guard found.count >= BoltFormat.bucketBytes else { throw BoltError("bucket \(bucket) is malformed") }
         let page = found.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self).littleEndian }
+        // Page 0 means an inline bucket, whose only leaf follows the bucket header.
         if page == 0 {
             return try found.withUnsafeBytes { inline in
                 let all = UnsafeRawBufferPointer(rebasing: inline[BoltFormat.bucketBytes...])
@@ -77,7 +78,7 @@ package final class BoltReader {
         return true
     }
 
-    /// The page with those that continue it.
+    /// Returns the bytes of a page, including its overflow pages.
     private func page(_ page: UInt64) throws -> UnsafeRawBufferPointer {
         guard page >= 2, page < UInt64(count / pageBytes) else { throw BoltError("page \(page) is not in the file") }
         let start = Int(page) * pageBytes
@@ -107,7 +108,7 @@ package final class BoltReader {
         return true
     }
 
-    /// The better of the two meta pages: its page size and root.
+    /// Returns the page size and the root page from the newest valid one of the two meta pages.
     private static func meta(
         _ base: UnsafeRawBufferPointer, _ count: Int
     ) throws(BoltError) -> (pageBytes: Int, root: UInt64) {
@@ -131,7 +132,7 @@ package final class BoltReader {
     }
 }
 
-/// A little-endian number; zero where the bytes end.
+/// Reads a little-endian number at an offset; returns 0 if the number lies outside `bytes`.
 private func number<Number: FixedWidthInteger>(
     _ bytes: UnsafeRawBufferPointer, _ at: Int, _ type: Number.Type
 ) -> Number {

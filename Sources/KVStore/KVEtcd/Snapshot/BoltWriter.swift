@@ -17,7 +17,7 @@ package final class BoltWriter {
         var valueBytes: UInt32
     }
     private struct Child {
-        /// Empty while the file is only counted.
+        /// The first key of the child page; empty in the counting pass.
         var key: [UInt8]
         var keyBytes: Int
         var page: UInt64
@@ -74,7 +74,7 @@ package final class BoltWriter {
         buckets.append((Array(name.utf8), Array(value.bytes)))
     }
 
-    /// The next key of the bucket.
+    /// Adds a key and its value to the current bucket. Keys must ascend.
     package func add(_ key: [UInt8], _ value: [UInt8]) throws {
         if let lastKey, !lastKey.lexicographicallyPrecedes(key) { throw BoltError("keys are out of order") }
         guard !key.isEmpty else { throw BoltError("a record without a key") }
@@ -82,8 +82,8 @@ package final class BoltWriter {
         try append(0, key, value)
     }
 
-    /// The next key of the bucket, which must follow the last one, and its value, by their sizes; `write` is called
-    /// only when the bytes are written.
+    /// Adds a record with the given sizes to the current bucket. The caller must keep the keys ascending. `write`
+    /// produces the bytes, and is not called in the counting pass.
     @inline(__always)
     func add(keyBytes: Int, valueBytes: Int, _ write: (inout RecordWriter) -> Void) throws {
         try make(room: keyBytes, valueBytes, flags: 0)
@@ -218,8 +218,8 @@ extension BoltWriter {
         }
     }
 
-    /// The next pages for so many bytes. `body` gets the number of the first one and the count of further ones, and
-    /// fills them.
+    /// Allocates enough pages for `bytes`, and returns the number of the first page. `body` fills the pages; it gets
+    /// that number and the count of overflow pages.
     private func allocate(_ bytes: Int, _ body: (UInt64, Int, PageBuffer) -> Void) throws -> UInt64 {
         let page = nextPage
         let count = max(1, (bytes + BoltFormat.pageBytes - 1) / BoltFormat.pageBytes)

@@ -15,7 +15,7 @@ final class PageBuffer {
     /// The content. The pointer is valid until more is appended.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
 
-    /// Keeps the memory.
+    /// Empties the buffer but keeps its memory.
     func removeAll() { count = 0 }
 
     @inline(__always)

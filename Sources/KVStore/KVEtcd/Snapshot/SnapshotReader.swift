@@ -130,7 +130,7 @@ extension SnapshotContents {
         case .latest: return Revision(Int64.max)
         case .revision(let wanted): return wanted
         case .time(let time):
-            // The last match counts, because clocks are set back.
+            // Takes the last match, because the times may not ascend if the clock was set back.
             guard let reached = times.lastIndex(where: { $0.unixMilliseconds <= time }) else {
                 throw BoltError(
                     times.isEmpty ? "the file has no times of its revisions" : "the file begins after that time")
@@ -174,7 +174,7 @@ extension SnapshotContents {
         return record
     }
 
-    /// Leases begin with their full lifetime: their clients need time to come back.
+    /// Reads the leases and gives each its full TTL again, because the clients need time to reconnect.
     private mutating func readLeases(_ file: BoltReader) throws {
         try file.forEach("lease") { _, value in
             var reader = ProtobufReader(value)
@@ -193,7 +193,8 @@ extension SnapshotContents {
 }
 
 extension SnapshotContents {
-    /// The beginning of a new cluster: the keys as they are, at a revision that no watcher of the old cluster has seen.
+    /// Returns the initial data of a new cluster, with the revision raised by `bump` so that no old watcher has seen
+    /// it. Keys whose lease is missing from the file are detached from it.
     package func begin(after bump: Int64) -> NewStore {
         let known = Set(leases.map(\.id))
         var kept = records

@@ -16,7 +16,7 @@ struct SnapshotUnwanted: Error {}
 package struct SnapshotWriter {
     private let export: StoreExport
     private let revision: Revision
-    /// Changes up to here are not in the file, only the resulting keys.
+    /// The oldest revision in the file. The file has the keys as of this revision, and every later change.
     private var base: Revision
     /// The records at `base`, in the order of their revisions.
     private var kept: [KeyValue] = []
@@ -95,7 +95,8 @@ package struct SnapshotWriter {
         try DescriptorBytes.write(Array(digest.finalize()), to: descriptor, at: bytes)
     }
 
-    /// Raises `base` if this member lacks history, because it was sent a snapshot.
+    /// Raises `base` to where this member's history begins. A member that caught up from a snapshot lacks older
+    /// history.
     private mutating func findBase() throws {
         let floor = export.snapshot.windowFloor
         guard base < floor else { return }
@@ -240,7 +241,8 @@ extension SnapshotWriter {
     }
 }
 
-/// A key of the bucket of keys: a revision, the place within it, and whether it is a deletion.
+/// A key in etcd's bucket `key`: the revision (`main`), the index of the change within it (`sub`), and a mark for
+/// deletions.
 struct SnapshotKey {
     /// The length of a key; keys of deletions have one more byte.
     static let count = 17

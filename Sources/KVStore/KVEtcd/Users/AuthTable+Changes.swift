@@ -9,7 +9,7 @@ extension AuthTable {
         isEnabled = true
     }
 
-    /// Also ends all tokens.
+    /// Disables authentication and invalidates all tokens.
     package mutating func disable() {
         guard isEnabled else { return }
         isEnabled = false
@@ -37,7 +37,7 @@ extension AuthTable {
         revision &+= 1
     }
 
-    /// The role `root` can be granted without being added.
+    /// Grants a role to a user. The role `root` is built in and need not be added first.
     package mutating func grantRole(_ role: Key, to name: Key) throws(AuthRefusal) {
         guard let user = users[name] else { throw .userNotFound }
         guard role == Self.root || roles[role] != nil else { throw .roleNotFound }
@@ -61,7 +61,7 @@ extension AuthTable {
         revision &+= 1
     }
 
-    /// Also revokes the role from its users.
+    /// Deletes a role and revokes it from all users.
     package mutating func deleteRole(_ role: Key) throws(AuthRefusal) {
         guard !isEnabled || role != Self.root else { throw .invalidManagement }
         guard roles.removeValue(forKey: role) != nil else { throw .roleNotFound }
@@ -71,7 +71,7 @@ extension AuthTable {
         revision &+= 1
     }
 
-    /// Replaces the role's permission for the same range, if it has one.
+    /// Grants a permission to a role, and replaces any earlier permission for the same range.
     package mutating func grant(_ permission: AuthPermission, to role: Key) throws(AuthRefusal) {
         guard !permission.key.isEmpty, permission.range.contains(Key(permission.key)) else { throw .invalidManagement }
         guard var granted = roles[role] else { throw .roleNotFound }

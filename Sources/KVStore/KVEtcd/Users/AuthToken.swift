@@ -44,7 +44,8 @@ package struct AuthToken: Hashable, Sendable {
 
 /// When one member last saw each token. As in etcd, a token ends when it was not used for its lifetime.
 package struct TokenUses: Sendable {
-    /// Beyond this number, further tokens end one lifetime after they were issued.
+    /// The maximum number of tracked tokens. An untracked token expires one lifetime after it was issued, even if in
+    /// use.
     private static let tokensMax = 100_000
     private let lifeSeconds: Int64
     private var used: [AuthToken: Int64] = [:]

@@ -20,7 +20,8 @@ package struct PasswordHash: Hashable, Sendable {
     package init(_ password: [UInt8], salt: [UInt8] = randomBytes(16), rounds: Int = PasswordHash.rounds) throws {
         self.rounds = rounds
         self.salt = salt
-        // HMAC pads its key with zeros, so one zero byte stands for the empty password, which has no address.
+        // Passes a zero byte for an empty password, because an empty array has no address to give to the library. The
+        // result is the same, since HMAC pads its key with zeros.
         let key = try KDF.Insecure.PBKDF2.deriveKey(
             from: password.isEmpty ? [0] : password, salt: salt, using: .sha512, outputByteCount: Self.digestBytes,
             unsafeUncheckedRounds: rounds)
