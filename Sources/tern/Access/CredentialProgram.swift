@@ -8,7 +8,7 @@ import Worker
 
 final class CredentialProgram: Sendable {
     private static let secondsMax = 120
-    /// A token is replaced this long before its end.
+    /// A token is renewed this many seconds before it expires.
     private static let marginSeconds = 10.0
 
     private struct Answer {
@@ -35,7 +35,7 @@ final class CredentialProgram: Sendable {
         }
     }
 
-    /// A token that is good now. The last one stays when the program fails.
+    /// The current token, renewed first if it is about to expire. If the plugin fails, the previous token is returned.
     var token: String? {
         answer.withLock { answer in
             if answer.end < Timestamp.nowSeconds() + Self.marginSeconds {

@@ -20,7 +20,7 @@ struct UserClusterArguments: ParsableArguments {
 
     func open() throws -> UserCluster { try UserCluster(try chosen()) }
 
-    /// A kubeconfig that `tern up` wrote leads to a development cluster.
+    /// Whether the kubeconfig belongs to a development cluster (one that `tern up` wrote) or to real machines.
     func place() throws -> ServicePlace {
         let isDevelopment = try paths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
         return isDevelopment ? .development : .machines

@@ -129,7 +129,8 @@ struct AccessArguments: ParsableArguments {
 
     private static let rereadSeconds = 60
 
-    /// Reads the authentication file again when it changes. An invalid file is ignored.
+    /// Checks the authentication and authorization files once a minute, and applies changes. An invalid file is logged
+    /// and ignored.
     func follow(_ master: MasterNode, issuers: [String], _ logger: Logger) {
         authorization.follow(master, logger)
         guard let path = authenticationConfig else { return }

@@ -108,7 +108,7 @@ struct AuditArguments: ParsableArguments {
     }
 }
 
-// How events reach the backends.
+// Translates the flags for batching, throttling and truncation of both audit backends.
 extension AuditArguments {
     private func logDelivery() throws -> AuditDelivery {
         let delivery = try Self.delivery(

@@ -80,7 +80,7 @@ struct AuthorizationArguments: ParsableArguments {
     }
 }
 
-/// Files.
+/// Reading and reloading the configuration file and the webhooks' kubeconfigs.
 extension AuthorizationArguments {
     private static let rereadSeconds = 60
 

@@ -6,7 +6,7 @@ enum ConfigurationFile {
     static func read(_ path: String) throws -> JSON {
         let bytes = try Files.read(path)
         let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
-        // Invalid characters in comments, from legacy encodings, are harmless.
+        // Replaces invalid UTF-8 instead of failing, so that comments in a legacy encoding do no harm.
         return try YAML.parse(isUTF16 ? bytes : Array(String(decoding: bytes, as: UTF8.self).utf8))
     }
 }

@@ -19,7 +19,7 @@ struct ControlPlaneArguments: ParsableArguments {
 
     var areGiven: Bool { controlPlaneEndpoint != nil || !tlsSan.isEmpty }
 
-    /// An option that is not given leaves its names as they are.
+    /// Returns `names` with the given flags applied. An omitted flag keeps the existing value.
     func applied(to names: ControlPlaneNames) throws(ControlPlaneNameError) -> ControlPlaneNames {
         var names = names
         if let controlPlaneEndpoint { try names.use(endpoint: controlPlaneEndpoint) }
@@ -29,7 +29,7 @@ struct ControlPlaneArguments: ParsableArguments {
 
     /// The options as shell words, for a command that the operator types.
     var words: String {
-        // A shell takes brackets and a star for a pattern.
+        // Quotes values with a bracket or a star, which a shell would expand as a pattern.
         func quoted(_ text: String) -> String {
             text.contains { "[*".contains($0) } || text.isEmpty ? "\"\(text)\"" : text
         }

@@ -1,4 +1,4 @@
-// The flags of `tern master` for encryption at rest; those of the configuration are kube-apiserver's.
+// The flags of `tern master` for encryption at rest. The `--encryption-provider-config` flags are kube-apiserver's.
 import ArgumentParser
 import Master
 

@@ -24,7 +24,7 @@ struct KubeletSettings {
         return nil
     }
 
-    /// `arguments` are flags of `tern worker`.
+    /// Merges the file that `--config` names, if any, into these flags of `tern worker`.
     init(_ arguments: [String]) throws {
         self.arguments = arguments
         guard let path = Self.path(arguments) else { return }
@@ -33,7 +33,8 @@ struct KubeletSettings {
             throw ValidationError("--config \(path): \(error)")
         }
         let given = Set(arguments.filter { $0.hasPrefix("--") }.map(Self.name))
-        // A flag that may be repeated would add to the file's values.
+        // Drops the file's settings that the command line also has. Otherwise a repeatable flag would add to the file's
+        // values instead of replacing them.
         let settings = file.settings.filter { !given.contains(Self.name("--\($0.flag)")) }
         self.arguments = settings.map(\.argument) + arguments
         fromFile = Set(file.settings.map { Self.name("--\($0.flag)") })
@@ -44,7 +45,7 @@ struct KubeletSettings {
         if !replaced.isEmpty { notes.append("\(path): flags replace \(replaced.joined(separator: ", "))") }
     }
 
-    /// A switch and its opposite have one name.
+    /// Returns a flag's name without dashes, value and `no-`, so that a switch and its negation compare equal.
     private static func name(_ argument: String) -> String {
         let name = argument.dropFirst(2).prefix { $0 != "=" }
         return String(name.hasPrefix("no-") ? name.dropFirst(3) : name)
@@ -52,7 +53,8 @@ struct KubeletSettings {
 }
 
 extension ServiceFlags {
-    /// A worker's flags with those of the kubelet's file that they name. To be read, not to be written.
+    /// Returns a worker's flags merged with the settings of its `--config` file. Use the result only for reading:
+    /// writing it back would copy the file's settings into the service's flags.
     func withKubeletFile() throws -> ServiceFlags {
         guard role == .worker, let path = self["--config"], Files.exists(path) else { return self }
         var whole = self

@@ -3,8 +3,8 @@
 import ArgumentParser
 
 struct PodLimitArguments: ParsableArguments {
-    /// The flags of masters and workers in a new cluster. A process that leaks threads reaches the limit long before
-    /// the machine's own.
+    /// The flags that masters and workers of a new cluster get. With this limit, a pod that leaks threads fails long
+    /// before the machine runs out of PIDs.
     static let ofNewClusters = ["--seccomp-default", "--pod-max-pids", "8192"]
 
     @Flag(

@@ -40,7 +40,7 @@ struct ServiceAccountArguments: ParsableArguments {
         }
     }
 
-    /// The issuers whose tokens no external issuer may claim.
+    /// The cluster's own token issuers. An external (OIDC) issuer must not use any of these names.
     func ownIssuers(domain: String) -> [String] {
         var settings = ServiceAccountSettings()
         settings.issuers = issuers

@@ -56,7 +56,7 @@ struct WebhookServer {
     }
 }
 
-/// A token that stays in use while its file cannot be read.
+/// The last token read from a token file. It stays in use while the file is unreadable or empty.
 private final class KnownToken: Sendable {
     private let token: Mutex<String>
     init(_ token: String) { self.token = Mutex(token) }

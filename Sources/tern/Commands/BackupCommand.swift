@@ -56,7 +56,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func pack(_ work: String, into file: String) throws {
         let partial = "\(file).part"
-        // The file gets its mode before its content, so that no other user can read it meanwhile.
+        // Creates the file with mode 0600 before `tar` fills it, so that no other user can ever read the keys.
         let descriptor = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw FileError("open", partial) }
         defer { close(descriptor) }

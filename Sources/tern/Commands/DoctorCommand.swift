@@ -84,7 +84,7 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         let hosts = try HostHealth(layout: layout).findings()
         let servers = layout.masterEndpoints.split(separator: ",").map(String.init)
-        // A host with a problem already has a finding ("host m1"), so those of its master and node are dropped.
+        // Drops the findings about the master and the node of a host that already has a finding of its own ("host m1").
         let known = hosts.filter { $0.trouble != nil }.flatMap { finding in
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
@@ -125,7 +125,7 @@ struct DoctorCommand: AsyncParsableCommand {
             // These events show that two machines use the same node name.
             let twins = ListOptions(fieldSelector: "reason=DuplicateNode")
             found += Diagnosis.twins(try await access.client.list(.events, namespace: nil, twins).items)
-            // Problems of pods on unresponsive machines are already explained by the machine's own finding.
+            // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
             found += Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
         } catch {
             found.append(Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))

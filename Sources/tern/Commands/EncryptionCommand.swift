@@ -45,7 +45,7 @@ struct EncryptionCommand: ParsableCommand {
             return (try YAML.parse(text), KeyRing(try EncryptionConfiguration(text: text, file: file)))
         }
 
-        /// All values as a master has them now.
+        /// Takes a snapshot of a running master's store, and returns its contents with the values still encrypted.
         func stored() async throws -> SnapshotContents {
             var template = Array("/tmp/tern-encryption-XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
@@ -60,7 +60,7 @@ struct EncryptionCommand: ParsableCommand {
 
         func write(_ tree: JSON) throws {
             let text = YAML.text(tree), file = try file()
-            // A file that the masters would refuse is never written.
+            // Validates the file first, so that a file that the masters would refuse is never written.
             _ = try EncryptionConfiguration(text: Array(text.utf8), file: file)
             try PrivateFile.write(text, to: file)
         }

@@ -82,7 +82,7 @@ enum ImageNames {
 
 /// The images of this machine's worker.
 enum OwnImages {
-    /// An archive may have many gigabytes, and the disk may be slow.
+    /// The timeout for `ctr images`. It is long, because an archive may have many gigabytes and the disk may be slow.
     static let importSecondsMax = 3600
 
     static func run(_ arguments: [String]) throws -> String {
@@ -93,7 +93,7 @@ enum OwnImages {
             ["ctr", "-a", socket, "-n", "k8s.io", "images"] + arguments, timeoutSeconds: importSecondsMax)
     }
 
-    /// The socket of a containerd that the operator runs. Other runtimes have their own programs for images.
+    /// Returns the socket path of an external containerd. Throws for other runtimes, which `ctr` cannot manage.
     static func socket(_ endpoint: String) throws -> String {
         let path = endpoint.hasPrefix("unix://") ? String(endpoint.dropFirst("unix://".count)) : endpoint
         guard path.contains("containerd") else {
@@ -140,7 +140,8 @@ struct HostImages {
         var words =
             ["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "-n", "k8s.io", "images"]
             + arguments
-        // The archive is opened on the machine: a host may see an earlier file of that name, or none.
+        // Opens the archive outside the host and passes it on standard input, because the host's overlay file system
+        // may show an older file of that name, or none. In the shell, `$0` is the archive and `$@` the command.
         if arguments.first == "import", let archive = words.popLast() {
             words = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + words
         }

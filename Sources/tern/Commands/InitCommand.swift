@@ -1,5 +1,6 @@
-// `tern init`: makes this machine the first master of a new cluster, and prints the command for every other machine.
-// The cluster starts with one master, so no machines have to be started together. May be repeated, for new commands.
+// `tern init`: makes this machine the first master of a new cluster, and prints the join commands for the other
+// machines. The cluster starts with one master, so no machines have to be started together. On an existing master, it
+// prints new join commands and keeps the cluster.
 import API
 import APIClient
 import ArgumentParser
@@ -47,10 +48,11 @@ struct InitCommand: AsyncParsableCommand {
                 isRunning = try machine.run(.master)
                 if !isRunning { seconds = 0 }
             } else if try MasterMove(settings, identity: identity) != nil {
-                // A 'tern init' that was interrupted may have left the service with the old address.
+                // Restarts the service, because an interrupted `tern init` may have left it running with the old
+                // address.
                 isRunning = try machine.run(.master)
             } else {
-                // A 'tern init' that was interrupted may have left the service unstarted.
+                // Starts the service if necessary, because an interrupted `tern init` may not have got that far.
                 isRunning = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
             }
         } else {
@@ -63,7 +65,8 @@ struct InitCommand: AsyncParsableCommand {
         let address = "\((settings["--advertise-address"] ?? "127.0.0.1").bracketed):\(port)"
         let move = try MasterMove(settings, identity: identity)
         if seconds > 0, let move {
-            // The cluster is informed last, so that a command that is interrupted earlier repeats everything.
+            // Updates the cluster's member list last. Until then, a repeated command still detects the move and redoes
+            // all steps.
             try machine.writeKubeconfig(server: "https://\(address)", isRenewed: true)
             try move.takeWorker(machine)
             try await move.run()
@@ -104,7 +107,8 @@ struct InitCommand: AsyncParsableCommand {
         say("  " + machine.command(.master))
     }
 
-    /// Refuses flags that contradict the settings of this machine's master, but for a new address of the machine.
+    /// Returns the settings for a repeated `tern init`. Throws if the flags contradict the existing settings; only the
+    /// address may change.
     private func repeated(_ present: ServiceFlags) throws -> ServiceFlags {
         if let name, let known = present["--name"], name != known {
             throw CommandFailure("this machine is a master already, with --name \(known)")
@@ -114,7 +118,8 @@ struct InitCommand: AsyncParsableCommand {
         }
         guard let advertiseAddress, let known = present["--advertise-address"] else { return present }
         let address = try MachineAddress.resolve(advertiseAddress)
-        // An operator may have changed the address in the settings, but not the master's place in the cluster.
+        // Also checks the address in `--initial-cluster`, because an operator may have edited only
+        // `--advertise-address`.
         let member = InitialMember.host(of: present) ?? address
         if address == known, try member == address || MachineAddress.isHere(member) { return present }
         guard try MachineAddress.isHere(address) else {
@@ -132,7 +137,7 @@ struct InitCommand: AsyncParsableCommand {
             return "\(member.name)=https://\(host.bracketed):\(member.port)"
         }
         settings["--initial-cluster"] = members.joined(separator: ",")
-        // A master that listens at its old address alone would not start.
+        // Moves `--bind-address` too, because the master could not bind to the old address.
         if let known = present["--advertise-address"], present["--bind-address"] == known {
             settings["--bind-address"] = address
         }
@@ -143,6 +148,7 @@ struct InitCommand: AsyncParsableCommand {
         return settings
     }
 
+    /// Creates the CAs, keys and service settings for the first master of a new cluster.
     private func found() throws -> ServiceFlags {
         guard !Files.exists("\(machine.dataDir)/store/state.sqlite") else {
             throw CommandFailure("\(machine.dataDir) has the data of a master already")
@@ -153,7 +159,7 @@ struct InitCommand: AsyncParsableCommand {
                     + "cluster, run 'tern token create --join master' on a master, and the printed command here")
         }
         let name = try MachineAddress.name(name)
-        // The masters' addresses are of the family of the first range of Services.
+        // Picks an address of the same IP family as the first Service CIDR.
         let range = ServiceFlags(.master, flags: masterFlags)["--service-cluster-ip-range"] ?? ""
         let family = CIDR.list(range)?.first?.family ?? .v4
         let address = try MachineAddress.resolve(advertiseAddress, family: family)
@@ -164,7 +170,7 @@ struct InitCommand: AsyncParsableCommand {
                 "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
                 cluster
             ] + PodLimitArguments.ofNewClusters + masterFlags)
-        // Refuses flags that the master would refuse.
+        // Parses the flags now, so that invalid ones fail before anything is written.
         _ = try MasterCommand.parse(settings.flags)
         try Files.makeDirectory(machine.dataDir, mode: 0o700)
         try Files.makeDirectory(identity, mode: 0o700)

@@ -153,7 +153,7 @@ struct JoinCommand: AsyncParsableCommand {
             name: join.node, address: join.address, dataDirectory: directory, identityDirectory: identity)
     }
 
-    /// Writes the worker's settings: the cluster's, and those of this command.
+    /// Fetches the cluster's settings, combines them with this command's flags, and writes the worker's settings file.
     private func found(
         _ join: NodeJoin, _ directory: String, _ group: MultiThreadedEventLoopGroup, _ logger: Logger
     ) async throws -> ServiceFlags {

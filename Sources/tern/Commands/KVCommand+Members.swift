@@ -51,8 +51,8 @@ extension KVCommand {
         return configuration
     }
 
-    /// Applies the timing flags. With lease reads the defaults are kept, because a restarted member must know the
-    /// longest promise that it made.
+    /// Applies the timing flags. With lease reads the flags are ignored, because a restarted member must know how long
+    /// its earlier promises not to vote can last.
     private func setTimings(_ configuration: inout ReplicaConfiguration) throws {
         let isSet = heartbeatInterval != nil || electionTimeout != nil
         if leaseReads {
@@ -65,12 +65,12 @@ extension KVCommand {
         }
     }
 
-    /// The first start of a member of a new cluster.
+    /// Prepares the first start of a member of a new cluster: checks the witness setting and writes the identity file.
     private func begin(_ configuration: ReplicaConfiguration, _ group: any EventLoopGroup) async throws {
         try configuration.validate()
         if let why = await configuration.contradictedWitness(group: group) { throw CommandFailure(why) }
-        // A single member has no other one to ask whether it lost its disk. With a random cluster ID, members that were
-        // added before the loss do not take the new, empty member for the old one.
+        // A single founding member gets a random cluster ID, because it cannot ask others whether it has lost its disk.
+        // After such a loss, members that were added later then do not mistake the empty member for the old one.
         let isAlone = configuration.initialPeers.count == 1
         try StoreIdentity(
             cluster: isAlone ? UInt64.random(in: 1 ... .max) : configuration.clusterID, member: configuration.id,
@@ -86,7 +86,7 @@ extension KVCommand {
         return members
     }
 
-    /// Asks the running members for the ID that `member add` gave this one, and saves it.
+    /// Asks the running members for the ID that `member add` gave this member, and saves it in the data directory.
     private func join(
         _ configuration: inout ReplicaConfiguration, _ me: PeerAddress, _ group: any EventLoopGroup
     ) async throws {
@@ -116,8 +116,8 @@ extension KVCommand {
         throw CommandFailure("no member could be joined: \(reasons.joined(separator: "; "))")
     }
 
-    /// Members that were started with different witnesses never connect. Ends this member when it finds such a
-    /// difference; returns as soon as there is a leader.
+    /// Ends this member if another member was started with a different witness, since the two would never connect.
+    /// Returns as soon as there is a leader.
     func endWhenContradicted(_ replica: Replica, _ group: any EventLoopGroup, _ logger: Logger) async {
         while replica.status.leader == nil, replica.status.appliedIndex == .zero {
             do { try await Task.sleep(for: .milliseconds(500)) } catch { return }

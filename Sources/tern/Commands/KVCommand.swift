@@ -125,7 +125,7 @@ struct KVCommand: AsyncParsableCommand {
             replica, settings, clients: clients, monitors: monitors ?? [], group: group, logger: logger)
         try await server.start()
         logger.info("member started", metadata: ["name": "\(name)", "clients": "\(listenClientUrls)"])
-        // From the notice on, a signal stops the process gracefully.
+        // From here on, SIGTERM and SIGINT stop the member gracefully instead of ending the process at once.
         Signals.block()
         ServiceNotice.ready("takes requests")
         Task { await endWhenRemoved(replica, logger) }
@@ -181,8 +181,7 @@ struct KVCommand: AsyncParsableCommand {
         settings.streamsMax = max(1, min(Int(maxConcurrentStreams), Self.streamsMax))
     }
 
-    /// The limit on a transaction's comparisons and on the operations of each branch. It keeps a transaction below the
-    /// state machine's limit.
+    /// The largest allowed `--max-txn-ops`. It keeps a transaction below the state machine's own limit.
     static let txnOpsMax = 1024
     /// The largest request that fits into one entry of the log.
     static let requestBytesMax = 7 << 20

@@ -1,6 +1,6 @@
-// `tern keys`: rotates the cluster's CAs and its service-account key without downtime. The new key is first trusted
-// everywhere, then it signs, and finally the old one is distrusted. The last step is a separate command; the step
-// before it lists the credentials that it will invalidate.
+// `tern keys`: rotates the cluster's CAs and its service-account key without downtime, in three steps. First the new
+// key is trusted everywhere, then it signs, and finally the old key is no longer trusted. `replace` does the first two
+// steps and lists the credentials that the third will invalidate. `finish` does the third.
 import API
 import ArgumentParser
 import Master
@@ -24,7 +24,8 @@ struct KeysCommand: AsyncParsableCommand {
             """,
         subcommands: [Status.self, Replace.self, Finish.self], defaultSubcommand: Status.self)
 
-    /// Refuses a key that these commands cannot replace.
+    /// Reads the key files of the directory. Throws if `key` is a CA that an external CA signed, since only self-signed
+    /// CAs can be replaced.
     private static func files(_ directory: String, _ key: ClusterKey) throws -> KeyFiles {
         let files = try KeyFiles(directory: directory)
         guard try files.isReplaceable(key) else {

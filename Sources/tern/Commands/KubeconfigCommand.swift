@@ -31,7 +31,8 @@ struct KubeconfigCommand: AsyncParsableCommand {
         guard let directory = pkiDir ?? master?.identity else {
             throw CommandFailure("this machine has no master: name the identity directory, --pki-dir")
         }
-        // Other commands take host:port, with which kubectl would speak plain HTTP.
+        // Adds `https://` to a bare host:port, which other commands accept. Without a scheme, kubectl would use plain
+        // HTTP.
         let named = server.map { $0.contains("://") ? $0 : "https://\($0)" }
         let near = master?.server ?? named ?? "https://127.0.0.1:6443"
         let identity = try ClusterIdentity(existing: directory)
@@ -46,8 +47,8 @@ struct KubeconfigCommand: AsyncParsableCommand {
 extension KubeconfigCommand {
     private static let bindingSecondsMax = 3
 
-    /// The names that the cluster keeps. Masters of an earlier version did not bind the group. Those that are away are
-    /// not waited for.
+    /// Asks a master for the control-plane endpoint. Also ensures the administrator group's ClusterRoleBinding, which
+    /// masters of earlier versions did not create. Returns nil if no master answers within `bindingSecondsMax`.
     private func ask(_ directory: String, _ server: String) async -> ControlPlaneNames? {
         let place = server.hasPrefix("https://") ? String(server.dropFirst("https://".count)) : server
         let (outcomes, outcome) = AsyncStream<ControlPlaneNames?>.makeStream()

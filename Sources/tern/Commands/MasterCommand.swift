@@ -213,7 +213,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.schedulerPort = schedulerPort
         let network = try network()
         configuration.use(network)
-        // A socket for IPv6 takes IPv4 connections too.
+        // With IPv6, listens on `::`, which accepts IPv4 connections too.
         configuration.listenHost = bindAddress ?? (network.hasIPv6 ? "::" : "0.0.0.0")
         configuration.clusterDomain = clusterDomain
         podNetwork.tell(&configuration)
@@ -242,7 +242,7 @@ struct MasterCommand: AsyncParsableCommand {
             ServiceNotice.ready("waits for the other masters")
         }
         try await master.start()
-        // From the notice on, a signal stops the process gracefully.
+        // From here on, SIGTERM and SIGINT stop the master gracefully instead of ending the process at once.
         Signals.block()
         ServiceNotice.ready("takes requests")
         access.follow(master, issuers: issuers, logger)

@@ -18,7 +18,7 @@ import Worker
 struct MasterJoin {
     private static let readySecondsMax = 120
     private static let answerSecondsMax: Int64 = 5
-    /// A master that is silent for so long counts as lost.
+    /// A master that does not respond for this many seconds counts as lost.
     private static let silenceSecondsMax = 15
     var name: String
     var address: String
@@ -66,8 +66,8 @@ struct MasterJoin {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
-    /// Removes the master with this name from the cluster, if it was another machine and no longer responds. Throws if
-    /// it does respond. Nothing changes on this machine: the identity is in a temporary directory meanwhile.
+    /// Removes the member with this master's name, if that member is at another address and no longer responds. Throws
+    /// if it does respond. Uses a temporary copy of the identity, so that a failure leaves this machine unchanged.
     private func takePlace(_ contents: [String: String]) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
@@ -109,7 +109,7 @@ struct MasterJoin {
     private static func answers(_ place: Backend, _ tls: ClientTLS) async throws -> Bool {
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
-        // A master that is restarting is unreachable for some seconds.
+        // Keeps trying, because a master that is restarting is unreachable for some seconds.
         let deadline = monotonicMilliseconds() + silenceSecondsMax * 1000
         var health = BackendHealth.failed
         while health == .failed, monotonicMilliseconds() < deadline {
@@ -166,14 +166,15 @@ struct MasterJoin {
         try KeyFiles(contents).write(identity)
     }
 
-    /// Adds this machine as a member unless it is one, and returns the flags for the master. `earlier`: the previous
-    /// settings, whose other lines stay.
+    /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. `earlier`
+    /// is the previous settings file; its lines other than the flags are kept.
     private func enter(_ access: ClusterAccess.Access, _ earlier: ServiceFlags?) async throws -> ServiceFlags {
         let members = try await access.members()
         if let other = members.first(where: { $0.name == name && $0.host != address }) {
             throw CommandFailure("a master \(name) exists at \(other.host): choose another --name")
         }
-        // It would have the role of a master, and could serve under this one's address.
+        // Refuses the name of a Ready node on another machine. That node would get a master's role, and could serve
+        // under this master's address.
         try await access.requireFree(name, for: address)
         let cluster = try await access.settings()
         if !members.contains(where: { $0.host == address && $0.port == 2380 }) { try await add(members.map(\.host)) }
@@ -199,7 +200,7 @@ struct MasterJoin {
         try await Self.ask(hosts, identity: identity, "Cluster/MemberAdd", request, "add this one")
     }
 
-    /// The first of the masters that does it is enough.
+    /// Sends an etcd call to each master in turn, until one succeeds. `what` describes the call in the error message.
     private static func ask(
         _ hosts: [String], identity: String, _ method: String, _ request: ProtobufWriter, _ what: String
     ) async throws {
@@ -221,14 +222,14 @@ struct MasterJoin {
         let port = settings["--secure-port"] ?? "6443"
         let access = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()
         let isReady = try await access.becomesReady(seconds: isStarted ? Self.readySecondsMax : 0)
-        // Without systemd it may run already when the command is repeated.
+        // Without systemd, the operator must start the master. It is ready here only if this is a repeated command.
         if !isReady && !isStarted {
             await access.client.shutdown()
             return say("This machine is set up. Start the master as root:\n  \(machine.command(.master))")
         }
         var count = 0
         if isReady {
-            // A master that lost its store may briefly have its old member ID too.
+            // Counts addresses, because a master that lost its store may briefly be listed under its old member ID too.
             count = Set(try await access.members().map(\.host)).count
             try await Administrator.admit(access.client)
         }

@@ -30,7 +30,7 @@ struct MasterWorker {
         ]
     }
 
-    /// Starts the worker, and again when it has ended, until the task is cancelled.
+    /// Starts the worker, and restarts it whenever it ends, until the task is cancelled.
     func keepRunning() async { await process.keepRunning() }
 
     /// Stops the worker gracefully; containers keep running.
@@ -45,13 +45,13 @@ extension MachineServices {
         }
     }
 
-    /// Makes this master's machine a worker too, with a service of its own. May be repeated. `options`: flags of `tern
-    /// worker` between spaces.
+    /// Makes this master's machine a worker too, with a service of its own. It is idempotent. `options` are flags of
+    /// `tern worker`, separated by spaces.
     func addWorker(
         beside name: String, address: String, _ access: ClusterAccess.Access, options: String = ""
     ) async throws {
         if try settings(.worker) != nil {
-            // An interrupted command may have left it unstarted.
+            // Starts the existing worker if necessary, because an interrupted command may not have got that far.
             _ = try runUnlessActive(.worker)
             return
         }

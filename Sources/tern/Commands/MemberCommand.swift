@@ -158,7 +158,7 @@ private func memberRequest(_ text: String) throws -> [UInt8] {
 }
 
 extension EndpointArguments {
-    /// One call to a running member.
+    /// Makes one unary etcd call, such as `Cluster/MemberList`, to a running member.
     func ask(_ method: String, _ request: [UInt8]) async throws -> [UInt8] {
         let channel = try channel()
         do throws(GRPCStatus) {

@@ -58,7 +58,7 @@ extension MemberCommand {
             var lines: [String]
         }
 
-        /// Closes the stopped store before it returns.
+        /// Reads the stopped member's data and describes the recovery. The data directory is closed again on return.
         private func plan() throws -> Plan {
             let stopped = try StoppedStore(dataDir)
             guard !stopped.isWitness else {
@@ -95,8 +95,8 @@ extension MemberCommand {
             return Plan(store: store, me: me, others: others, clusters: stopped.clusters, lines: lines)
         }
 
-        /// The data directory of a founding member does not contain its ID, which follows from the token and the name.
-        /// If the token does not fit, the name alone decides, and must be unique.
+        /// Finds this member in the stored member list. Uses the ID in the identity file if there is one, then the ID
+        /// derived from token and name, and finally the name alone, which must be unique.
         private func member(of stopped: StoppedStore) -> Member? {
             let members = stopped.machine.members
             if let identity = stopped.identity { return members[identity.member] }

@@ -1,7 +1,7 @@
 // `tern restore`: makes this machine the only master of a new cluster with the data and the identity of a backup. The
-// other masters join it again; workers and clients trust it because the identity is the same. Existing data is set
-// aside, not deleted. Everything is made beside the data and then renamed, so that an interrupted command can be
-// repeated.
+// other masters join it again; workers and clients trust it because the identity is the same. Existing data is moved
+// aside, not deleted. The new data is built in a temporary directory and then renamed, so that an interrupted command
+// can be repeated.
 import API
 import ArgumentParser
 import Glibc
@@ -48,7 +48,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func leave(_ work: String, _ held: Int32) {
         do { try Files.removeTree(work) } catch { complain("\(error)") }
         close(held)
-        // Only an unused directory is empty.
+        // Removes the data directory if it is empty, which means that a failed restore created it.
         rmdir(machine.dataDir)
     }
 
@@ -88,7 +88,7 @@ struct RestoreCommand: AsyncParsableCommand {
         return held
     }
 
-    /// The saved address is another machine's when this is a new one.
+    /// Replaces the backup's address with this machine's, if this machine does not have the saved address.
     private func replaceAddress(_ settings: inout ServiceFlags) throws {
         guard let saved = settings["--advertise-address"], try !MachineAddress.isHere(saved) else { return }
         let own = try MachineAddress.resolve(nil, family: IPAddress(saved)?.family ?? .v4)
@@ -98,7 +98,7 @@ struct RestoreCommand: AsyncParsableCommand {
         say(MasterMove.hint("\(own.bracketed):\(settings["--secure-port"] ?? "6443")"))
     }
 
-    /// This machine's own settings, otherwise those in the backup, changed to a cluster with one member.
+    /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.
     private func settings() throws -> ServiceFlags {
         var settings: ServiceFlags
         if let present = try machine.settings(.master) {
@@ -109,7 +109,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 settings = saved
                 if advertiseAddress == nil { try replaceAddress(&settings) }
             } else if name != nil, advertiseAddress != nil {
-                // The backup is of a master that was started by hand.
+                // The backup has no settings, because its master was started by hand.
                 settings = ServiceFlags(.master, flags: [])
             } else {
                 throw CommandFailure(

@@ -107,7 +107,8 @@ struct MasterClients: Sendable {
 }
 
 extension Layout {
-    /// Starts this program again inside the switch's network, since all its threads must be there.
+    /// Re-executes this program inside the network namespace of the switch, because all its threads must be in there.
+    /// Returns only if the process is already inside.
     func enterNetwork() throws {
         if getenv("TERN_INSIDE") != nil { return }
         let namespace = namespacePath(switchNamespace)
@@ -136,7 +137,7 @@ struct StatusCommand: AsyncParsableCommand {
         let layout = try Layout.unlessInstalled(.master)
         let report = try await MastersReport.current()
         var running: [String: Bool] = [:]
-        // For another machine, only its response is known.
+        // A master on another machine counts as running if it responds.
         for (host, status) in report.answers { running[host.name] = status != nil }
         for host in layout?.hosts ?? [] {
             running[host.name] = layout.flatMap { HostProcess(layout: $0, host: host).pid } != nil

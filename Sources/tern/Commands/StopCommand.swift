@@ -37,14 +37,14 @@ struct StopCommand: ParsableCommand {
             throw CommandFailure("the worker still runs as process \(program): stop it first")
         }
         if let runtime = settings["--container-runtime-endpoint"] {
-            // Clients would keep waiting as long as a process holds these sockets.
+            // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
             return say("the containers go on in \(runtime): stop them there")
         }
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
         let left = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace.seconds)
-        // Whatever else the service started, such as a process that holds its sockets for the next start.
+        // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])
         }

@@ -29,7 +29,7 @@ struct TokenCommand: AsyncParsableCommand {
         @Option(help: "How many workers may join with it. [default: any number]")
         var uses: Int?
 
-        /// The token's limits beside its time.
+        /// The token's restrictions from `--node` and `--uses`.
         private func limits() throws -> TokenLimits {
             guard join != .master || (node == nil && uses == nil) else {
                 throw ValidationError("--node and --uses are for tokens of workers")

@@ -1,4 +1,5 @@
-// `tern trace pod`: the steps of a pod's creation with their times, and why it is stuck. The masters put them together.
+// `tern trace pod`: shows the steps of a pod's creation with their times, and why the pod is stuck. A master assembles
+// the trace; this command prints it.
 import API
 import ArgumentParser
 import NetHTTP

@@ -92,7 +92,8 @@ struct UndeleteCommand: AsyncParsableCommand {
         if let from, from.hasSuffix(".tar.gz") {
             try Subprocess.run(["tar", "-C", folder, "-xzf", from, "./\(BackupName.store)"], timeoutSeconds: 3600)
             file = "\(folder)/\(BackupName.store)"
-            // Clusters without encryption have no such file.
+            // Also extracts the backup's encryption keys. A failure is ignored, since unencrypted clusters have no key
+            // file.
             let own = "./pki/\(SealedIdentity.keyFile)"
             if try Subprocess.attempt(["tar", "-C", folder, "-xzf", from, own]).status == 0 {
                 keys.append("\(folder)/pki/\(SealedIdentity.keyFile)")
@@ -135,6 +136,7 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     // MARK: - The present
 
+    /// Returns the UIDs of the objects that exist now, by `PastObject.key`, for the resources and namespaces of `past`.
     private func present(_ client: RESTClient, _ past: [PastObject]) async throws -> [String: String] {
         var found: [String: String] = [:]
         let places = Set(past.map { Place(resource: $0.resource, namespace: $0.tree.namespace) })
@@ -184,8 +186,8 @@ struct UndeleteCommand: AsyncParsableCommand {
     }
 }
 
-/// Creates one object. The cluster may have created a service account already, or may have given a Service's address to
-/// another one.
+/// Recreates one deleted object. Handles two conflicts: a ServiceAccount that the cluster has already recreated, and a
+/// Service whose IP address or node port is now in use.
 private enum Revival {
     static func create(
         _ resource: GroupVersionResource, _ object: JSON, _ client: RESTClient
@@ -200,7 +202,8 @@ private enum Revival {
                     resource, namespace: namespace, name: object.name, subresource: nil, type: .merge, object)
             }
             guard error.code == 422, resource == .services else { throw error }
-            // Another Service has the address or a node port now.
+            // Probably another Service now has the cluster IP or a node port. Retries without them, so that new ones
+            // are allocated.
             var other = object
             if object["spec", "clusterIP"]?.string != "None" {
                 for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] { other["spec", member] = nil }

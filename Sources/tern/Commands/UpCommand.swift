@@ -26,7 +26,7 @@ struct UpCommand: AsyncParsableCommand {
         parsing: .unconditional, help: "Flags of 'tern worker' for the workers, space-separated. [default: as before]")
     var workerOptions: String?
 
-    /// The option, else the variable `TERN_IP_FAMILIES`.
+    /// The IP families from `--ip-families`, or else from the variable `TERN_IP_FAMILIES`; nil if neither is set.
     private func wishedAddresses() throws -> ClusterAddresses? {
         let variable = getenv("TERN_IP_FAMILIES").map { String(cString: $0) }
         guard let text = ipFamilies ?? variable, !text.isEmpty else { return nil }
@@ -59,7 +59,8 @@ struct UpCommand: AsyncParsableCommand {
         try prepareImages(layout)
         try await loadImages(layout)
         report("Images loaded")
-        // Nodes that wait for the network of another program get ready when it is installed.
+        // With `--overlay none`, does not wait for the nodes: they become Ready only once another CNI plugin is
+        // installed.
         let hasNetwork = !layout.workerOptions.joined(separator: "=").contains("--overlay=none")
         if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: wallBegan, seconds: timeout.seconds) }
         let client = try readiness.client()

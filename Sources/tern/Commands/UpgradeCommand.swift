@@ -47,7 +47,8 @@ struct UpgradeCommand: ParsableCommand {
                         .master, $0.name, $0.host, $0.version, build: $0.metrics?.build, isLeader: $0.name == leader)
                 } + workers
             let now = Timestamp.nowSeconds()
-            // Masters of the first release write format 1 and do not tell it. Only encryption raises it above 2.
+            // Masters of the first release report no log entry format; they write format 1. Only encryption raises the
+            // format above 2.
             let format = Int(status["entryVersion"]?.int ?? 1)
             let saved = BackupName.newest(Files.names(in: cluster.backups))
             var plan = UpgradePlan(
@@ -63,8 +64,9 @@ struct UpgradeCommand: ParsableCommand {
         /// The maximum number of kubelets that are asked for their commit concurrently.
         private static let requestsMax = 16
 
-        /// A Node has only the version. The commit comes from the kubelet's metrics, which cannot be stale after a
-        /// rollback as an annotation would be. Only Ready nodes of the target version are asked.
+        /// Returns each node's version and commit. The Node object has only the version, so the commit comes from the
+        /// kubelet's metrics; an annotation could be stale after a rollback. Only Ready nodes of the target version are
+        /// asked.
         private static func workers(
             _ nodes: [JSON], target: ProgramVersion, _ client: RESTClient
         ) async -> [MemberVersion] {
@@ -123,7 +125,8 @@ struct UpgradeCommand: ParsableCommand {
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
             let first = layout.masters[0]
-            // A host keeps its writes outside the cluster's directory to itself: another folder needs only its network.
+            // A host's writes outside the cluster's directory stay in its overlay file system. So for another backup
+            // folder, the command enters only the host's network namespace.
             let entry =
                 backups == nil
                 ? "tern host \(first.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(first)))"

@@ -230,7 +230,8 @@ struct WorkerCommand: AsyncParsableCommand {
         configuration.opensFirewall = openFirewall
     }
 
-    /// The container runtime, and which pods may be here.
+    /// Applies the flags for the container runtime, sysctls, the node Lease, eviction, taints, static pods and image
+    /// credentials.
     private func setPods(of configuration: inout WorkerConfiguration) throws {
         configuration.runtimeEndpoint = containerRuntimeEndpoint
         if let allowedUnsafeSysctls, !allowedUnsafeSysctls.isEmpty,
@@ -289,7 +290,7 @@ struct WorkerCommand: AsyncParsableCommand {
         _ configuration: WorkerConfiguration, _ addresses: String, _ group: MultiThreadedEventLoopGroup,
         _ logger: Logger
     ) async throws {
-        // The file may be gone once the node has joined.
+        // Does not read the token file once the node has its certificates, because the file may have been deleted.
         let isDone = [configuration.files.certificate, configuration.files.servingCertificate].allSatisfy(Files.exists)
         if isDone && tokenFile != nil { return }
         let secrets = try JoinSecrets(
@@ -305,7 +306,8 @@ struct WorkerCommand: AsyncParsableCommand {
             authorityHash: caCertHash,
             files: configuration.files)
         joining.waitsForAdministrator = !joinOnly
-        // Masters and administrators may take any time, and the machine's start must not wait for them.
+        // Reports readiness to systemd before joining. Joining may wait indefinitely for the masters or for an
+        // administrator's approval, and must not block the machine's boot.
         if !isDone { ServiceNotice.ready("joins the cluster") }
         try await joining.run(group: group, logger: logger)
     }

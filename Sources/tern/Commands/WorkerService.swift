@@ -3,8 +3,8 @@ import ArgumentParser
 import Operations
 
 enum WorkerService {
-    /// The worker's own flags, then the cluster's, then the operator's, which win. Throws if the worker would reject
-    /// them.
+    /// Combines the worker's own flags, the cluster's flags and the operator's flags; later ones take precedence.
+    /// Throws if the worker would reject the result.
     static func flags(_ own: [String], _ cluster: ClusterSettings, _ given: [String]) throws -> [String] {
         if let path = KubeletSettings.path(given), !path.hasPrefix("/") {
             throw ValidationError("--config \(path): the service needs the whole path, from / on")

@@ -1,5 +1,5 @@
-// The development cluster as a whole: made in stages, each of which may be repeated; what runs is left alone, what died
-// is started again.
+// Starts and stops the development cluster as a whole. Every step is idempotent: running parts are left alone, and dead
+// parts are started again.
 import API
 import Glibc
 import Master
@@ -30,7 +30,8 @@ struct Cluster {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
         }
-        // A cluster of an earlier release keeps its containers as they are. Some kernels have no seccomp.
+        // Enables the seccomp default and the PID limit, but only for a new cluster on a kernel with seccomp. An
+        // existing cluster keeps its settings.
         if !Files.exists(layout.portFile), Files.exists("/proc/sys/kernel/seccomp") {
             try Files.write("", to: layout.podLimitsFile)
         }
@@ -48,7 +49,7 @@ struct Cluster {
 
     /// Stops hosts, workers first, then the gateway; keeps every file.
     func down() throws {
-        // A frozen process takes no signal.
+        // Thaws the hosts first, because a frozen process cannot handle SIGTERM.
         for host in layout.hosts {
             let process = HostProcess(layout: layout, host: host)
             if process.pid != nil { try process.setFrozen(false) }
@@ -66,7 +67,8 @@ struct Cluster {
         try Files.removeTree(layout.root)
     }
 
-    /// The cluster with these address families. One that exists keeps its primary family, and may get a second one.
+    /// Records the IP families and returns the cluster that uses them. An existing cluster must be stopped, and can
+    /// only gain a second family.
     func with(_ wanted: ClusterAddresses) throws -> Cluster {
         if wanted == layout.addresses { return self }
         if Files.exists(layout.portFile) {
@@ -91,7 +93,7 @@ struct Cluster {
         }
     }
 
-    /// Has masters run a worker, too, or not, from their next start on.
+    /// Sets whether the masters also run a worker. The masters must be stopped for a change.
     func setMasterWorkers(_ isWanted: Bool) throws {
         guard isWanted != layout.hasMasterWorkers else { return }
         guard layout.masters.allSatisfy({ HostProcess(layout: layout, host: $0).pid == nil }) else {
@@ -143,7 +145,7 @@ struct Cluster {
 
     private var podLimits: [String] { layout.limitsPods ? PodLimitArguments.ofNewClusters : [] }
 
-    /// A developer's disk is often nearly full, and nothing here is meant to last.
+    /// Low eviction thresholds for the disk, because a developer's disk is often nearly full.
     private static let eviction = [
         "--eviction-hard", "memory.available<100Mi,nodefs.available<1%,imagefs.available<1%"
     ]
@@ -160,9 +162,9 @@ struct Cluster {
         return variables
     }
 
-    // MARK: - Files for the person at the machine
+    // MARK: - The user's kubeconfig and environment file
 
-    /// Reissues the files that the cluster's authority signed.
+    /// Reissues the administrator's certificate and kubeconfigs, after the cluster's CA has changed.
     func renewClientFiles() throws {
         let files = AdministratorFiles(layout)
         for path in [files.certificate, files.key, layout.kubeconfig] { unlink(path) }
@@ -195,7 +197,7 @@ struct Cluster {
         giveToCaller([layout.root, layout.kubeconfig, layout.environmentFile])
     }
 
-    /// A word of a shell, whatever it contains.
+    /// Quotes any text as a single shell word.
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "'\\''"))'" }
 
     /// Under sudo, makes the invoking user the owner of these files.

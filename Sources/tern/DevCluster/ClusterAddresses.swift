@@ -26,12 +26,12 @@ struct ClusterAddresses: Hashable {
 
     var text: String { families.map(\.rawValue).joined(separator: ",") }
 
-    /// One text for each family, with commas between them.
+    /// Picks the text for each of the cluster's IP families, and joins the texts with commas.
     private func all(_ v4: String, _ v6: String) -> String {
         families.map { $0 == .v4 ? v4 : v6 }.joined(separator: ",")
     }
 
-    /// The addresses with this last number on the switch.
+    /// The addresses of a host on the switch's network, one per IP family. `number` is the last part of each address.
     func hosts(_ number: Int) -> [String] { families.map { $0 == .v4 ? "10.89.0.\(number)" : "fd00:10:89::\(number)" } }
 
     /// The prefix length of the switch's network.

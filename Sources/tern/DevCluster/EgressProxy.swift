@@ -1,6 +1,6 @@
-// An HTTP proxy in small for pulls of images from the hosts: CONNECT host:port, then bytes both ways. Nothing else is
-// answered. The request head is bounded; a target is resolved and connected in the machine's own network, and is
-// another machine (`EgressTargets`).
+// A minimal HTTP proxy through which the hosts pull images. It supports only `CONNECT host:port`, and then relays bytes
+// in both directions. The size of the request head is limited. Targets are resolved and connected in the machine's own
+// network namespace, and must be other machines (see `EgressTargets`).
 import Logging
 import NIOCore
 import NIOPosix
@@ -8,7 +8,7 @@ import NetBalancer
 
 struct EgressProxy {
     static let headBytesMax = 8192
-    /// A connection without a complete request head after this is closed.
+    /// A connection is closed if it has not sent a complete request head within this time.
     static let headTimeout = TimeAmount.seconds(30)
     var listenGroup: any EventLoopGroup
     var connectGroup: any EventLoopGroup
@@ -32,7 +32,7 @@ struct EgressProxy {
     }
 }
 
-/// Reads the CONNECT request, then gives the connection to a splice.
+/// Reads the CONNECT request, connects to the target, and then relays bytes between the two connections.
 private final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -1,5 +1,6 @@
-// Where the gateway's proxy leads. Pods reach the proxy too, so it connects to other machines only: programs that
-// listen on the developer's machine count on nobody else reaching them. The developer may name exceptions.
+// Decides which targets the gateway's proxy may connect to. Pods can reach the proxy too, so it refuses addresses of
+// the developer's own machine, whose local services assume that only local clients reach them. The developer can allow
+// exceptions with `TERN_EGRESS_ALLOW`.
 import API
 import NIOCore
 import NIOPosix

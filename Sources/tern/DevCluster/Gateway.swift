@@ -1,7 +1,7 @@
-// The gateway: the one process of the development cluster in the machine's own network. It balances 127.0.0.1:<port>
-// over the masters, and gives the hosts a way out for pulls of images (an HTTP proxy) and a DNS server. It opens its
-// sockets in two network namespaces: threads that exist before `setns` stay outside, threads made after it live on the
-// switch. Nothing of the machine's routes or firewall changes.
+// The gateway is the only process of the development cluster that runs in the machine's own network namespace. It
+// balances 127.0.0.1:<port> over the masters, and gives the hosts an HTTP proxy for image pulls and a DNS server. It
+// has sockets in two network namespaces: its own, and the switch's, which separate threads enter with `setns`. The
+// machine's routes and firewall are not changed.
 import CLinux
 import DNSServer
 import Glibc
@@ -20,7 +20,7 @@ struct Gateway {
     var layout: Layout
     var binary: String
 
-    /// The port; starts the process when it does not run.
+    /// Starts the gateway unless it is running, and returns its port.
     func ensureRunning() throws -> Int {
         if let port = runningPort { return port }
         let port = try freePort()
@@ -40,8 +40,9 @@ struct Gateway {
         return port
     }
 
-    /// Starts the process again when it has ended. It cannot outlive this shell, whatever ends that. The shell
-    /// begins only when the file `$3` names it: if its starter is ended before, no command could find and stop it.
+    /// A shell script that restarts the gateway whenever it ends. The gateway is killed if the shell dies. The script
+    /// first waits until the pid file contains its PID, so that an interrupted `tern up` leaves no untracked process.
+    /// `$0` is the program, `$1` the cluster's directory, `$2` the port and `$3` the pid file.
     private static let keepScript = """
         tries=0
         until [ "$(head -n 1 "$3" 2>/dev/null)" = $$ ]; do
@@ -110,7 +111,7 @@ struct Gateway {
 struct GatewayServer {
     var layout: Layout
     var port: Int
-    /// Places of the machine itself that the HTTP proxy leads to: `host:port,...`.
+    /// The targets on this machine itself that the HTTP proxy may connect to: `host:port,...`.
     var egressExceptions: String
     var logger: Logger
 
@@ -122,7 +123,7 @@ struct GatewayServer {
             throw CommandFailure("\(namespace) cannot be entered")
         }
         let backends = layout.masters.map { Backend(host: $0.address, port: layout.apiPort) }
-        // Its sockets, too, are made on the threads that live on the switch.
+        // The client for the health probes also runs on the threads inside the switch's network namespace.
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"))
         let prober = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: inside, logger: logger)

@@ -1,4 +1,4 @@
-// What `tern doctor` finds on the hosts of the development cluster, from inside the switch's network.
+// The checks of `tern doctor` for the hosts of the development cluster. They run in the switch's network namespace.
 import Glibc
 import Operations
 import Worker
@@ -21,7 +21,7 @@ struct HostHealth {
         guard process.pid != nil else { return Finding(subject, "it does not run", remedy: "tern start \(host.name)") }
         if process.isFrozen { return Finding(subject, "it is frozen", remedy: "tern resume \(host.name)") }
         let port = try Subprocess.run(["ip", "link", "show", host.name])
-        // The second word group of the first line has the link's flags: <BROADCAST,MULTICAST,UP,LOWER_UP>.
+        // Extracts the link's flags, which stand between angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.
         let flags = port.split(whereSeparator: { "<>".contains($0) }).dropFirst().first ?? ""
         guard flags.split(separator: ",").contains("UP") else {
             return Finding(subject, "it is cut off the network", remedy: "tern heal")

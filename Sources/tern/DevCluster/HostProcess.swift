@@ -1,7 +1,7 @@
-// A host of the development cluster as processes: its network namespace plus private pid, mount, uts, ipc and cgroup
-// namespaces. Its pid 1 is a small shell loop that starts `tern master` or `tern worker`, starts it again when it dies,
-// and reaps orphans. Killing the outer process ends everything on the host at once: a power cut. Its files stand in the
-// data directory only.
+// The processes of one host of the development cluster. A host has its own network, PID, mount, UTS, IPC and cgroup
+// namespaces. Its pid 1 is a small shell loop that runs `tern master` or `tern worker`, restarts it, and reaps orphans.
+// The "outer process" is the `unshare` that created the namespaces; killing it ends everything on the host at once,
+// like a power cut. All files of a host are in its data directory.
 import Glibc
 import Worker
 
@@ -11,7 +11,7 @@ struct HostProcess {
 
     private var owned: OwnedProcess { OwnedProcess(pidFile: layout.pidFile(host.name)) }
 
-    /// The outer process, when it runs.
+    /// The PID of the outer process; nil if the host does not run.
     var pid: pid_t? { owned.pid }
 
     /// When the outer process was started; nil when it does not run.
@@ -138,7 +138,7 @@ struct HostProcess {
         for folder in cgroupFolders { for group in [folder, "\(folder)/host"] { mkdir(group, 0o755) } }
     }
 
-    /// Kills every process that is still in the host's cgroups (containers of a host that died half-way).
+    /// Kills every process that is still in the host's cgroups, such as containers that outlived their host.
     private func killLeftovers() {
         for _ in 0..<50 {
             let pids = cgroupFolders.flatMap(processes(below:))
@@ -179,7 +179,8 @@ struct HostProcess {
         exec unshare --cgroup "$@"
         """
 
-    /// The host from the inside: its mounts, its names, then the loop. `$0` and the rest are the command.
+    /// The script of the host's pid 1. It sets up mounts and host names, and then keeps the command (`$0` and its
+    /// arguments) running.
     private static let insideScript = """
         set -e
         hostname "$TERN_HOST"
@@ -231,6 +232,6 @@ struct HostProcess {
 }
 
 extension Result {
-    /// The value, or nil for a failure that means "not there".
+    /// The value, or nil on any failure. Use it where a failure just means that something is absent.
     var success: Success? { if case .success(let value) = self { value } else { nil } }
 }

@@ -1,6 +1,6 @@
-// The root file system of a development host: the machine's files, with the host's own changes on top (overlayfs).
-// The changes are in the host's data directory, so they survive a kill and go with the cluster. Of the machine's disks
-// a host must never write anything but the cluster's directory.
+// The root file system of a development host: the machine's files, with the host's own changes on top (overlayfs). The
+// changes are stored in the host's data directory, so they survive a kill and are deleted with the cluster. A host must
+// never write to the machine's disks outside the cluster's directory.
 
 enum HostRoot {
     /// Replaces the root of a new mount namespace with private propagation, and leaves `/run` empty but for

@@ -1,6 +1,6 @@
-// The images that `make up` brings: made here from the machine's static busybox, since no registry needs to be reached.
-// `tern.local/web` answers HTTP on 8080 with its pod's name and version; `tern.local/tools` has a shell and the usual
-// tools, and the machine's own wget: Debian's busybox has one that crashes when it is given a time-out.
+// The images that `make up` provides. They are built here from the machine's static busybox, so that no registry is
+// needed. `tern.local/web` answers HTTP on port 8080 with its pod's name and version. `tern.local/tools` has a shell,
+// the usual tools, and the machine's own wget, because the wget in Debian's busybox crashes when given a timeout.
 import Worker
 
 enum ClusterImages {
@@ -47,7 +47,7 @@ enum ClusterImages {
         return changed
     }
 
-    /// Stops on SIGTERM by itself: pid 1 gets no default signal actions.
+    /// Builds the web image. Its start script traps SIGTERM, because a container's pid 1 has no default signal actions.
     private static func web(_ busybox: [UInt8], version: String) -> ImageArchive {
         let script = """
             #!/bin/sh
@@ -80,7 +80,7 @@ enum ClusterImages {
             for folder in wget.folders { image.add(directory: folder) }
             image.add(file: "bin/wget", wget.program, mode: 0o755)
             for library in wget.libraries { image.add(file: library.path, library.content, mode: 0o755) }
-            // wget tries 20 times by default, so that a command with a time-out would last 20 times as long.
+            // Limits wget to one try. With the default of 20, a command would take 20 times its timeout.
             image.add(file: "etc/wgetrc", Array("tries = 1\n".utf8))
         }
         image.add(file: "bin/start", Array(script.utf8), mode: 0o755)

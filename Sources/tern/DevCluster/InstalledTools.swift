@@ -1,5 +1,5 @@
-// Programs that the development cluster needs beside `tern`. An installed program has scripts in <prefix>/share/tern
-// that fetch the missing ones. In a clone of the repository `make up` has done so before.
+// Installs the programs that the development cluster needs besides `tern`, using the scripts in <prefix>/share/tern. In
+// a clone of the repository these scripts are absent, and `make up` has already installed the programs.
 import Worker
 
 struct InstalledTools {

@@ -1,6 +1,6 @@
-// Where everything of a development cluster stands: names, addresses, files. One value, derived from the path of its
-// directory alone (a clone of the repository, or any other one), so that every command finds the same things and two
-// clusters never meet. Nothing is created here.
+// The names, addresses and file paths of a development cluster. They are derived from the path of the cluster's
+// directory (a clone of the repository, or any other directory), so that all commands agree on them and two clusters
+// never collide. Nothing is created here.
 import API
 import Crypto
 import Glibc
@@ -13,14 +13,14 @@ struct Host: Hashable {
     var role: Role
     /// The host's addresses on the switch, one for each of the cluster's families.
     var addresses: [String]
-    /// The one of the primary family.
+    /// The host's address in the primary IP family.
     var address: String { addresses[0] }
 }
 
 struct Layout {
     /// The directory in which the cluster was started.
     var clone: String
-    /// Part of every kernel name: six hexadecimal digits of the SHA-256 of that path.
+    /// Six hexadecimal digits of the SHA-256 of `clone`. They make the names of namespaces and cgroups unique.
     var hash: String
     var hosts: [Host]
     let addresses: ClusterAddresses
@@ -59,9 +59,9 @@ struct Layout {
     var familiesFile: String { Self.familiesFile(clone) }
     /// The gateway's addresses inside the switch.
     var gatewayAddresses: [String] { addresses.hosts(1) }
-    /// The hosts' DNS server and HTTP proxy.
+    /// The gateway's primary address, at which the hosts find their DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
-    /// The addresses for load balancers, as the route ranges that workers of earlier releases had.
+    /// The load balancer addresses as CIDRs. Earlier releases added local routes for them, which `Switch` removes.
     let loadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]
@@ -79,7 +79,7 @@ struct Layout {
     var run: String { "\(root)/run" }
     func data(_ host: Host) -> String { "\(root)/\(host.name)" }
     func log(_ name: String) -> String { "\(logs)/\(name).log" }
-    /// The outer process of a host (or the gateway).
+    /// The file with the PID of a host's outer process, or of the gateway.
     func pidFile(_ name: String) -> String { "\(run)/\(name).pid" }
 
     var switchNamespace: String { "tern-\(hash)-sw" }
@@ -112,7 +112,7 @@ struct Layout {
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
     static func toStart() throws -> Layout {
         let layout = try currentOrNew()
-        // The path becomes part of the options of overlay mounts, and of a string in containerd's configuration.
+        // Refuses characters that would break the options of overlay mounts, or a string in containerd's configuration.
         if let found = layout.clone.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
             throw CommandFailure(
                 "the cluster cannot stand in \(layout.clone): containerd cannot use a path that contains "
@@ -132,13 +132,13 @@ struct Layout {
     /// Why a cluster's files cannot be in this directory; nil when they can.
     static func unfit(_ folder: String) -> String? {
         if !folder.hasPrefix("/") || folder == "/" { return "use a directory of your own" }
-        // Each host has its own content of these directories.
+        // Each host has its own version of these directories, which would hide the cluster's files.
         let hidden = ["/etc", "/run", "/var/run", "/var/lib", "/var/log", "/proc", "/sys", "/dev"]
         guard let place = hidden.first(where: { folder == $0 || folder.hasPrefix($0 + "/") }) else { return nil }
         return "its hosts have a \(place) of their own; use a directory elsewhere"
     }
 
-    /// The clone whose cluster a kubeconfig of ours leads to.
+    /// Returns the cluster's directory for a path of the form `<directory>/.tern/kubeconfig`; otherwise nil.
     static func clone(ofKubeconfig path: String) -> String? {
         let end = "/.tern/kubeconfig"
         guard path.hasPrefix("/"), path.hasSuffix(end), Files.exists(path) else { return nil }

@@ -1,5 +1,5 @@
-// Event loops whose threads live in another network namespace: made by a thread of its own that has entered it, since
-// new threads inherit the namespace of the thread that makes them, and the caller's thread must stay where it is.
+// Creates event loops in another network namespace. New threads inherit the namespace of their creator, so a helper
+// thread enters the namespace and creates them. The caller's thread stays in its own namespace.
 import CLinux
 import Glibc
 import NIOPosix
@@ -11,7 +11,7 @@ enum NamespaceGroup {
         init(_ path: String) { self.path = path }
     }
 
-    /// One loop in the namespace that the file names; nil when it cannot be entered.
+    /// Creates one event loop in the network namespace at `path`; nil if the namespace cannot be entered.
     static func make(_ path: String) -> MultiThreadedEventLoopGroup? {
         let request = Request(path)
         var thread = pthread_t()

@@ -1,5 +1,5 @@
-// Whether a node is ready by what its present process reports. Pure: objects and times in, an answer out. The API keeps
-// the last report of a node, also when the machine has crashed since.
+// Decides whether a node is Ready according to its current worker process. The Ready condition alone is not enough,
+// because the API keeps a node's last report even if the machine has crashed since.
 import API
 import Glibc
 import System

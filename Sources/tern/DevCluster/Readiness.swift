@@ -33,8 +33,8 @@ struct Readiness {
         await client.shutdown()
     }
 
-    /// Waits until each node's present process reports that it is ready: its first report is as young as the process,
-    /// and its lease was renewed after `began`. Reports of an earlier process, which the API still has, do not count.
+    /// Waits until every node has reported Ready since its host started, and has renewed its Lease since `began`.
+    /// Reports of an earlier process, which the API still has, do not count.
     func waitForNodes(_ hosts: [Host], since began: WallTime, seconds: Int) async throws {
         let client = try client()
         let born = hosts.map { HostProcess(layout: layout, host: $0).startedAt ?? began }

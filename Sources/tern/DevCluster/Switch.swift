@@ -1,6 +1,6 @@
-// The network of the development cluster: a bridge in a namespace of its own, and a veth from it to each host's
-// namespace. Nothing is made in the root namespace. Every step may be repeated, also after it was interrupted: what
-// exists is kept, and no step concludes from an earlier one's result that it was done.
+// The network of the development cluster: a bridge (the "switch") in a network namespace of its own, and a veth pair to
+// each host's namespace. Nothing is created in the root namespace. Every step is idempotent and checks only its own
+// result, so an interrupted setup can be repeated.
 import Glibc
 import Worker
 
@@ -25,7 +25,7 @@ struct Switch {
         }
     }
 
-    /// Takes the host's port of the switch down, or up again: a pulled cable.
+    /// Sets the host's port on the bridge down or up, like pulling or plugging in a cable.
     func setPort(_ host: Host, up: Bool) throws {
         try ip(layout.switchNamespace, ["link", "set", host.name, up ? "up" : "down"])
     }
@@ -67,8 +67,8 @@ struct Switch {
 
     private func addNamespace(_ name: String) throws {
         let path = layout.namespacePath(name)
-        // `ip` makes the file, then mounts the namespace on it: a file alone is left from a call that was interrupted.
-        // The kernel refuses to remove one that has its mount.
+        // Removes a stale file from an interrupted `ip netns add`, which creates the file before it mounts the
+        // namespace there. If the namespace is mounted, the kernel refuses the removal.
         unlink(path)
         if !Files.exists(path) { try Subprocess.run(["ip", "netns", "add", name]) }
         try ip(name, ["link", "set", "lo", "up"])
@@ -83,7 +83,7 @@ struct Switch {
     }
 }
 
-/// Whether a program ran and exited with 0; for questions whose "no" is an answer.
+/// Runs a program and returns whether it exited with 0. Use it where a failure is an expected answer.
 @discardableResult
 func attempt(_ arguments: [String]) -> Bool {
     do { return try Subprocess.attempt(arguments).status == 0 } catch { return false }

@@ -13,8 +13,9 @@ enum Administrator {
     static let emergencyFile = "super-admin.conf"
     private static let waitSeconds = 30
 
-    /// Returns when the users of kubeconfigs have their rights, unless an administrator took them away, or a policy or
-    /// webhook of the cluster forbids the binding: that stops no command.
+    /// Ensures the ClusterRoleBinding of the administrators' group, and waits until the role `cluster-admin` exists. A
+    /// binding that an administrator has revoked stays revoked. If a policy or webhook refuses the binding, this only
+    /// prints a warning.
     static func admit(_ client: any ObjectClient) async throws {
         let deadline = monotonicMilliseconds() + waitSeconds * 1000
         while true {
@@ -23,7 +24,7 @@ enum Administrator {
                 _ = try await client.get(.clusterRoles, namespace: nil, name: "cluster-admin")
                 return
             } catch {
-                // A new cluster is just creating its first objects.
+                // Retries after these errors, because a new cluster may still be creating its first objects.
                 let isEarly = error.isNotFound || error.code >= 500
                 if !isEarly {
                     return complain("the group \(Administrators.group) gets no rights: \(error.message)")
@@ -34,7 +35,7 @@ enum Administrator {
         }
     }
 
-    /// Writes the files that are missing; `isRenewed`: all.
+    /// Writes the kubeconfigs that are missing. With `isRenewed`, replaces existing ones too.
     static func write(_ identity: ClusterIdentity, server: String, kubeconfig: String, isRenewed: Bool = false) throws {
         let folder = kubeconfig.lastIndex(of: "/").map { String(kubeconfig[..<$0]) } ?? "."
         for (path, group) in [(kubeconfig, Administrators.group), ("\(folder)/\(emergencyFile)", "system:masters")]

@@ -6,7 +6,7 @@ import NetPKI
 import Worker
 
 enum NodeCertificate {
-    /// A worker may start before the first master has written the identity.
+    /// How long to wait for the identity, since a worker may start before the first master has written it.
     private static let identityWaitMilliseconds = 10_000
 
     /// `address` is the node's address, or one per IP family separated by a comma.

@@ -13,7 +13,7 @@ import NetPKI
 import Operations
 import Worker
 
-/// A member as a master names it.
+/// A member of the store, as a master's `/tern/status` lists it.
 struct KnownMember: Hashable {
     var id: UInt64
     var name: String
@@ -50,7 +50,7 @@ extension EndpointArguments {
 }
 
 extension ClusterAccess.Access {
-    /// A wait that exceeds the time after which a silent node stops being Ready.
+    /// How long `requireFree` waits. By default, a node without heartbeats becomes NotReady sooner than this.
     private static let silenceSecondsMax = 15
 
     func settings() async throws -> ClusterSettings {
@@ -62,10 +62,10 @@ extension ClusterAccess.Access {
         return (status["members"]?.elements ?? []).compactMap { KnownMember($0) }
     }
 
-    /// Each master's report of itself, but for the one named `absent`; `identity`: the directory that gives access to
-    /// it.
+    /// Collects each master's metrics, readiness and version, skipping the master named `absent`. `identity` is the
+    /// identity directory that gives access to the masters.
     func masterFacts(identity: String, besides absent: String? = nil) async throws -> [MasterFacts] {
-        // Masters of the first release do not tell their settings.
+        // Uses the default settings for masters of the first release, which do not serve this path.
         let answer = try await client.raw("GET", ClusterSettings.path)
         let settings = answer.status == 200 ? try await self.settings() : ClusterSettings()
         var ports: [String: Int] = [:]
@@ -80,7 +80,7 @@ extension ClusterAccess.Access {
         return masters
     }
 
-    /// `facts` with the answers of the one master that this client reaches.
+    /// Returns `facts` completed with the answers of this client's master. `metrics` is nil if a request fails.
     private func ownFacts(_ facts: MasterFacts) async -> MasterFacts {
         var facts = facts
         do {
@@ -95,8 +95,8 @@ extension ClusterAccess.Access {
         return facts
     }
 
-    /// Throws when another machine, with another address, is the node of this name. After a restore the masters take
-    /// some seconds to notice that a node is gone.
+    /// Throws if a Ready node with this name has another address. Waits a while first, because after a restore the
+    /// masters need some seconds to notice that a node is gone.
     func requireFree(_ node: String, for address: String) async throws {
         let deadline = monotonicMilliseconds() + Self.silenceSecondsMax * 1000
         while let other = try await otherAddress(of: node, than: address) {
@@ -121,7 +121,7 @@ extension ClusterAccess.Access {
         return isReady && !isSame ? addresses.first ?? "another address" : nil
     }
 
-    /// A document of the master beside the API.
+    /// Fetches a JSON document from one of the master's own endpoints. `what` describes it in the error message.
     func tree(_ path: String, _ what: String) async throws -> JSON {
         let answer = try await client.raw("GET", path)
         guard answer.status == 200 else {
@@ -153,8 +153,8 @@ extension ClusterAccess.Access {
         return false
     }
 
-    /// Makes a token, and the command with which other machines join. `identity`: for a master, the directory of which
-    /// it gets an encrypted copy.
+    /// Creates a bootstrap token, and returns the `tern join` command that uses it. For a master, also stores an
+    /// encrypted copy of the directory `identity` in the cluster, and puts its key into the command.
     func joinCommand(
         _ role: ServiceFlags.Role, identity: String?, seconds: Int64, description: String,
         limits: TokenLimits = TokenLimits()
@@ -169,7 +169,7 @@ extension ClusterAccess.Access {
         let own = try await settings().masters.joined(separator: ",")
         let masters = try await controlPlaneNames().endpoint ?? own
         let hash = try NodeJoin.hash(ofAuthority: authorityPEM)
-        // Some shells take brackets for a pattern.
+        // Quotes IPv6 addresses, because some shells treat brackets as a pattern.
         let quoted = masters.contains("[") ? "'\(masters)'" : masters
         let words = ["tern", "join", quoted, "--token", token, "--ca-hash", hash]
         guard role == .master else { return words.joined(separator: " ") }

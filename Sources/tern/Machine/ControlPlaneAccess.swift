@@ -14,7 +14,7 @@ extension ClusterAccess.Access {
         }
     }
 
-    /// Every master renews its certificate within seconds.
+    /// Stores the names in the ConfigMap. Every master then renews its serving certificate within seconds.
     func keep(_ names: ControlPlaneNames) async throws(StatusError) {
         let object = names.configMap
         do throws(StatusError) {

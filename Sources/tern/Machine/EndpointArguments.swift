@@ -17,7 +17,7 @@ struct EndpointArguments: ParsableArguments {
     @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")
     var pkiDir: String?
 
-    /// The file gets its name when it is complete.
+    /// Downloads a snapshot from the member. The file has a temporary name until it is complete.
     func saveSnapshot(to file: String) async throws {
         let channel = try channel()
         let call = try await channel.serverStream("/etcdserverpb.Maintenance/Snapshot", [])

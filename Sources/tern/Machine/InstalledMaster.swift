@@ -37,8 +37,8 @@ struct InstalledMaster {
 }
 
 extension Layout {
-    /// The development cluster's layout. Returns nil instead of throwing if there is none but this machine has an
-    /// installed service of that role, or is a container in which a worker runs without a service.
+    /// Returns the development cluster's layout. If there is none, returns nil if this machine has an installed service
+    /// of that role or, for a worker, a containerd socket (as in a container without systemd). Otherwise throws.
     static func unlessInstalled(_ role: ServiceFlags.Role) throws -> Layout? {
         do { return try current() } catch let error as CommandFailure {
             let file = "\(MachineServices.usualSettingsDirectory)/\(role.rawValue).env"
@@ -49,7 +49,7 @@ extension Layout {
 }
 
 extension MachineServices {
-    /// Writes the administrators' kubeconfigs, unless they are there; `isRenewed`: in any case.
+    /// Writes the administrators' kubeconfigs that are missing. With `isRenewed`, replaces existing ones too.
     func writeKubeconfig(server: String, isRenewed: Bool = false) throws {
         try Administrator.write(
             try ClusterIdentity(existing: "\(dataDir)/pki"), server: server, kubeconfig: "\(configDir)/kubeconfig",

@@ -4,13 +4,13 @@ import Worker
 
 struct JoinProgress {
     enum Stage: String {
-        /// Earlier data are set aside.
+        /// Any earlier data has been moved aside.
         case begun
         /// The machine is a member, and its settings are written.
         case joined
     }
     private let file: String
-    /// The public part of the command's token.
+    /// The token ID (the part before the dot), which identifies the join command.
     private let command: String
 
     init(_ dataDirectory: String, token: String) {

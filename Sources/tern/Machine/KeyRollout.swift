@@ -17,7 +17,7 @@ struct KeyRollout {
     private static let restartSecondsMax = 120
     /// The identity directory.
     let directory: String
-    /// A master that answers.
+    /// A client for the cluster's API.
     private let access: ClusterAccess.Access
 
     struct Place: Hashable {
@@ -26,7 +26,7 @@ struct KeyRollout {
         var server: String
     }
 
-    /// Whether the cluster is the one that belongs to this machine, with files for its administrators.
+    /// Whether the command runs without `--pki-dir`, so that this machine has the cluster's administrator kubeconfigs.
     private let isLocal: Bool
 
     /// The cluster that the flags name; else the development cluster of this directory, or that of this machine's
@@ -57,7 +57,7 @@ struct KeyRollout {
 
     // MARK: - Masters
 
-    /// The leader last, so that the cluster changes its leader once.
+    /// Lists the masters with the leader last, so that restarting them in order changes the leader only once.
     func masters() async throws -> [Place] {
         let status = try await access.tree("/tern/status", "the cluster's members")
         var servers: [String: String] = [:]
@@ -77,7 +77,7 @@ struct KeyRollout {
         return places.sorted { ($0.name == leader ? 1 : 0, $0.name) < ($1.name == leader ? 1 : 0, $1.name) }
     }
 
-    /// Asks one master, with the right to send keys.
+    /// Runs `question` with a client for one master. The client's certificate permits sending keys.
     private func ask<Answer>(
         _ place: Place, _ question: (RESTClient) async throws -> Answer
     ) async throws -> Answer {
@@ -119,10 +119,11 @@ struct KeyRollout {
         return (keys, ready.status == 200)
     }
 
-    /// Every master uses the directory's files when this returns.
+    /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by
+    /// one.
     func settle(_ plan: KeyPlan) async throws {
         let places = try await masters()
-        // No master is restarted while another one is away.
+        // Checks all masters first, so that none is restarted while another one is down.
         var late: [Place] = []
         for place in places {
             let found: (keys: [ClusterKey: KeyFacts], isReady: Bool)

@@ -28,8 +28,9 @@ enum MachineAddress {
         return try NodeName.ofMachine(text)
     }
 
-    /// The given address or, without one, this machine's address that leads to `other` or is of `family`. Addresses in
-    /// the ranges `inside` are skipped, because they belong to pods and Services.
+    /// Returns the given address after validating it. Without one, picks this machine's address that has a route to
+    /// `other`, or else an address of `family`. Addresses in the ranges `inside` are skipped, because they belong to
+    /// pods and Services.
     static func resolve(
         _ given: String?, towards other: String? = nil, family: IPFamily = .v4, outside inside: [CIDR] = []
     ) throws -> String {
@@ -80,7 +81,7 @@ enum MachineAddress {
 
     private static func address(_ pointer: UnsafeMutablePointer<sockaddr>?) -> IPAddress? {
         guard let pointer else { return nil }
-        // The address's place in the structure, see ip(7) and ipv6(7).
+        // The byte range of the address within `sockaddr_in` or `sockaddr_in6`; see ip(7) and ipv6(7).
         let place: Range<Int>
         switch pointer.pointee.sa_family {
         case sa_family_t(AF_INET): place = 4..<8

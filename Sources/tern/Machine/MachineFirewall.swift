@@ -12,7 +12,8 @@ enum MachineFirewall {
         }
     }
 
-    /// Prints the command for the ports of this service that no rule of ufw or firewalld names.
+    /// Prints the command that opens this service's ports, if ufw or firewalld is active and has no rule for some of
+    /// them.
     static func tellPorts(_ settings: ServiceFlags) {
         guard let (program, rules) = active() else { return }
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
@@ -21,7 +22,7 @@ enum MachineFirewall {
         say("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.opening(program))")
     }
 
-    /// The firewall that is switched on, and its list of rules. Nil for others than ufw and firewalld.
+    /// The active firewall and its rules; nil unless it is ufw or firewalld.
     static func active() -> (program: MachinePorts.Firewall, rules: String)? {
         do {
             if Subprocess.find("ufw") != nil, try Files.text("/etc/ufw/ufw.conf").contains("\nENABLED=yes") {
@@ -32,7 +33,7 @@ enum MachineFirewall {
         } catch { return nil }
     }
 
-    /// One for each address family of the cluster. `settings`: the worker's.
+    /// Checks whether the firewall passes pod traffic, with one finding per IP family. `settings` are the worker's.
     static func findings(_ settings: ServiceFlags?) -> [Finding] {
         let checks = FirewallCheck.all(
             podNetworks: settings?["--cluster-cidr"] ?? "10.244.0.0/16",

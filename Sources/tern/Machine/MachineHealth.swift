@@ -46,7 +46,8 @@ struct MachineHealth {
             : [Finding(subject, "it does not start with the machine", remedy: "systemctl enable \(unit)")]
     }
 
-    /// The files of a running store may be deleted: it continues, and has nothing at its next start.
+    /// Detects that the files of a running master's store were deleted. The master keeps working, but would have no
+    /// data at its next start.
     private func store(_ settings: ServiceFlags) throws -> [Finding] {
         let store = "\(settings["--data-dir"] ?? machine.dataDir)/store"
         guard !Files.exists("\(store)/state.sqlite"), MachineServices.hasSystemd else { return [] }
@@ -88,7 +89,7 @@ struct MachineHealth {
         ]
     }
 
-    /// A worker whose operator named an address stays there when the machine gets another one.
+    /// Reports a `--node-ip` that this machine no longer has. A worker with this flag does not follow address changes.
     private func address(_ settings: ServiceFlags) throws -> [Finding] {
         let own = (settings["--node-ip"] ?? "").split(separator: ",").map(String.init)
         guard let lost = try own.first(where: { try !MachineAddress.isHere($0) }) else { return [] }

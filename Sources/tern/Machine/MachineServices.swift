@@ -42,13 +42,13 @@ struct MachineServices: ParsableArguments {
 
     static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
 
-    /// Starts the service now and at each boot, without waiting until it is ready. Returns false if the operator must
-    /// start it.
+    /// Enables the service and (re)starts it, without waiting until it is ready. `units` are enabled and started too.
+    /// Returns false if systemd or the unit is missing, so that the operator must start the service.
     func run(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
         try start(role, units, isAnew: true)
     }
 
-    /// The same, but a service that runs or is starting continues undisturbed.
+    /// Like `run`, but does not restart a service that is running or starting.
     func runUnlessActive(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
         try start(role, units, isAnew: false)
     }
@@ -64,7 +64,7 @@ struct MachineServices: ParsableArguments {
             throw CommandFailure("\(holder.trouble), which \(unit) needs. Free it, then repeat this: \(holder.remedy)")
         }
         try Subprocess.run(["systemctl", "enable", "--quiet", unit] + units)
-        // Otherwise callers that wait for the service would get answers of the former process.
+        // Stops the old process first, so that callers that wait for readiness do not get its answers.
         if isAnew { try Subprocess.run(["systemctl", "stop", unit]) }
         try Subprocess.run(["systemctl", "start", "--no-block", unit] + units)
         return true
@@ -75,8 +75,8 @@ struct MachineServices: ParsableArguments {
         try Subprocess.attempt(["systemctl", "is-active", Self.unit(role)]).output.filter { !$0.isWhitespace }
     }
 
-    /// Waits until a service that was started says that it is ready, and throws when it ends instead. systemd starts it
-    /// again in any case.
+    /// Waits until a started service reports that it is ready, and throws if it exits instead. systemd keeps restarting
+    /// it either way.
     func requireStarted(_ role: ServiceFlags.Role) throws {
         let unit = Self.unit(role)
         do throws(SubprocessError) {
@@ -98,7 +98,8 @@ struct MachineServices: ParsableArguments {
         } catch { return advice }
     }
 
-    /// Renames a directory to the first free name.
+    /// Renames a directory to `<path>.before-<why>-<number>` and returns the new path; nil if there is no such
+    /// directory.
     static func setAside(_ path: String, _ why: String) throws -> String? {
         guard Files.exists(path) else { return nil }
         for number in 1..<1000 {
@@ -110,8 +111,8 @@ struct MachineServices: ParsableArguments {
         throw CommandFailure("\(path) was set aside too often: remove what is not needed")
     }
 
-    /// Throws while a master runs on the store of this machine. A service that fails and starts again is stopped: it
-    /// would start on half of the new data.
+    /// Throws if a master holds the lock of this machine's store. Also stops a master service that is in a restart
+    /// loop, because it could start while the data is only half replaced.
     func requireStoppedMaster() throws {
         let store = "\(dataDir)/store"
         let lock = open("\(store)/lock", O_RDWR | O_CLOEXEC)

@@ -32,7 +32,8 @@ struct MasterMove {
         others = members.filter { $0.id != me.id }
     }
 
-    /// Tells the cluster the new address. The other masters are asked first: without them this one has no majority.
+    /// Updates this master's peer address in the member list. Tries the other masters first, because this master has no
+    /// majority until they know its new address.
     func run() async throws {
         var request = ProtobufWriter()
         request.uint64(1, me.id.rawValue)
@@ -74,7 +75,8 @@ struct MasterMove {
         }
     }
 
-    /// Workers learn the new address from the other masters. If there are none, the operator must update each worker.
+    /// Prints how to update the workers if this is the only master. Otherwise they learn the address from the other
+    /// masters.
     func tellWorkers(_ server: String) {
         if others.isEmpty { say(Self.hint(server)) }
     }
@@ -102,8 +104,9 @@ extension MachineAddress {
         return try address.isLoopback || LocalAddresses.all().contains(address)
     }
 
-    /// The message for an operator whose machine no longer has its master's address; nil if it has, or if the address
-    /// is a name. Behind NAT the mismatch is harmless, as long as the master is reachable at that address.
+    /// Describes the problem if this machine no longer has its master's address. Returns nil if the machine has the
+    /// address, or if the address is a host name. Behind NAT the mismatch is harmless, as long as the master is
+    /// reachable at that address.
     static func problem(ofMaster address: String) throws -> (trouble: String, remedy: String)? {
         guard let known = IPAddress(address), try !isHere(address) else { return nil }
         let present: String

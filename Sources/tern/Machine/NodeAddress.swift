@@ -15,7 +15,7 @@ struct NodeAddress {
     /// The file that stores the last address, for a machine whose network is not up yet.
     let file: String
     let master: Backend?
-    /// The node's own addresses for pods and Services.
+    /// The CIDRs of pods and Services. The machine's addresses in these ranges are never chosen.
     let inside: [CIDR]
 
     func find() throws -> String {
@@ -34,15 +34,16 @@ struct NodeAddress {
 
     private func place() throws -> IPAddress? { try master.flatMap { try MachineAddress.place($0.host) } }
 
-    /// Returns when the machine has another address in place of `used`. One that is away for a moment, as while a cable
-    /// is changed, is waited for: other networks of the machine need not lead to the cluster.
+    /// Returns once the machine has lost the address `used` and has a replacement. An uncertain replacement counts only
+    /// after `looksMax` checks, because `used` may return (for example after a cable change) and another network may
+    /// not lead to the cluster.
     func changes(from used: String, _ logger: Logger) async {
         var (interface, looks): (String?, Int) = (nil, 0)
         while !Task.isCancelled {
             do { try await Task.sleep(for: Self.period) } catch { return }
             do {
                 let choice = try MachineAddress.choice(outside: inside)
-                // A further address changes nothing.
+                // Nothing changes while the machine still has the address, even if it has gained others.
                 if let present = choice.candidates.first(where: { $0.address.description == used }) {
                     (interface, looks) = (present.interface, 0)
                     continue

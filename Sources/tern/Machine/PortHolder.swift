@@ -41,14 +41,15 @@ struct PortHolder {
         return [Int(settings["--secure-port"] ?? "") ?? 6443, InstalledMaster.storePort, peerPort].map { (host, $0) }
     }
 
-    /// Names, and addresses that this machine lacks, are no concern of this check.
+    /// Tries to bind the port, and returns whether it is in use. Returns false for a host name, or for an address that
+    /// this machine lacks.
     private static func isTaken(_ host: String, _ port: Int) throws -> Bool {
         guard IPAddress(host) != nil else { return false }
         let address = try SocketAddress(ipAddress: host, port: port)
         let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        // Connections that have ended do not hold the port.
+        // Sets SO_REUSEADDR, so that connections in TIME_WAIT do not count.
         var isOn: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
         return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) } != 0 && errno == EADDRINUSE
@@ -64,7 +65,7 @@ struct PortHolder {
             return Files.names(in: folder).contains { Files.readLink("\(folder)/\($0)").map(sockets.contains) ?? false }
         }
         guard let process else { return }
-        // It may end meanwhile.
+        // The process may have exited meanwhile; it then counts as unknown.
         do {
             program = try Files.text("/proc/\(process)/comm").filter { !$0.isNewline }
             service = ListeningSockets.service(try Files.text("/proc/\(process)/cgroup"))

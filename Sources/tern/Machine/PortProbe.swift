@@ -9,7 +9,7 @@ import Operations
 
 enum PortProbe {
     private static let answerSecondsMax: Int64 = 3
-    /// Each has a socket; further nodes of a larger cluster are not tried.
+    /// The maximum number of nodes that are probed, since each probe needs a socket. Further nodes are skipped.
     private static let placesMax = 500
     private static let kubeletPort = 10250
 
@@ -29,7 +29,7 @@ enum PortProbe {
         return [MachinePorts.tunnel(silent: silent, firewall: MachineFirewall.active()?.program)]
     }
 
-    /// The indices of the places that do not answer, in order.
+    /// Probes the addresses concurrently, and returns the sorted indices of those that do not answer.
     private static func silent(_ places: [(host: String, port: Int)]) async -> [Int] {
         await withTaskGroup(of: Int?.self) { group in
             for (index, place) in places.prefix(placesMax).enumerated() {
@@ -39,7 +39,8 @@ enum PortProbe {
         }
     }
 
-    /// A machine that refuses the connection has answered: its worker is starting.
+    /// Whether the address answers a TCP connect. A refusal counts as an answer: no firewall dropped the packet, and
+    /// the worker may just be starting.
     private static func answers(_ host: String, _ port: Int) async -> Bool {
         do {
             try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)

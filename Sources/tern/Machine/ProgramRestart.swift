@@ -1,5 +1,5 @@
-// Restarts the program of this process with the same arguments, after a graceful shutdown. It works with and
-// without a supervisor, which sees one process. A program that was replaced since then starts in its new version.
+// Restarts this program with the same arguments after a graceful shutdown. It uses `exec`, so the PID stays the same
+// and no supervisor is needed. If the binary was replaced meanwhile, the new version starts.
 import Glibc
 import Synchronization
 import Worker

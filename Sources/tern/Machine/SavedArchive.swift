@@ -8,7 +8,7 @@ import Worker
 struct SavedArchive {
     private static let secondsMax = 3600
     private let file: String
-    /// The archive without its compression.
+    /// The path of the uncompressed archive; the same as `file` if that is not compressed.
     private let plain: String
 
     /// Calls `body` with the archive, unpacked if necessary, and removes the unpacked copy afterwards.
@@ -23,13 +23,15 @@ struct SavedArchive {
         guard let unpacker = SavedImages.unpacker(Array(begin.prefix(count))) else {
             return try body(SavedArchive(file: file, plain: file))
         }
+        // `unpacker.source` is the Debian package that contains the decompression program.
         guard Subprocess.find(unpacker.command[0]) != nil else {
             throw CommandFailure("\(file): \(unpacker.command[0]) is missing: apt-get install \(unpacker.source)")
         }
-        // A large archive does not fit into the memory that is often behind /tmp.
+        // Uses /var/tmp, because /tmp is often a tmpfs and too small for a large archive.
         let plain = "/var/tmp/tern-images-\(getpid())-\(UInt32.random(in: 0 ... .max)).tar"
         defer { unlink(plain) }
         try Subprocess.run(
+            // The shell redirects the output to a private file: `$0` is that file and `$@` the decompression command.
             ["sh", "-c", "umask 077; target=$0; exec \"$@\" >\"$target\"", plain] + unpacker.command + [file],
             timeoutSeconds: secondsMax)
         try body(SavedArchive(file: file, plain: plain))
@@ -39,6 +41,7 @@ struct SavedArchive {
     /// arguments on the runtime's machine. `name` is used if the archive names no image.
     func load(name: String?, _ images: ([String]) throws -> String) throws -> [String] {
         let known = try names()
+        // The arguments for `ctr images`.
         var words = ["import"]
         if known.isEmpty {
             guard let name else {
@@ -48,7 +51,7 @@ struct SavedArchive {
         }
         var lines = try images(words + [plain]).split(whereSeparator: \.isNewline).map(String.init)
         for name in known {
-            // Pods ask for the whole name.
+            // Also tags the image with its fully qualified name, which the runtime looks up for pods.
             let full = try full(name)
             if full != name { _ = try images(["tag", "--force", name, full]) }
         }
@@ -58,6 +61,7 @@ struct SavedArchive {
         return lines
     }
 
+    /// Returns the fully qualified name, such as `docker.io/library/nginx:latest` for `nginx`. Throws if it is invalid.
     private func full(_ name: String) throws -> String {
         guard let full = SavedImages.full(name) else { throw CommandFailure("'\(name)' is no name of an image") }
         return full

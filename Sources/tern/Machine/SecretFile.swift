@@ -5,7 +5,7 @@ import Operations
 enum SecretFile {
     private static let bytesMax = 4096
 
-    /// The first `count` words. It reads no further, so that a terminal needs no end of file.
+    /// Reads the first `count` words and then stops, so that a user at a terminal need not type end-of-file.
     static func words(_ path: String, _ count: Int) throws -> [String] {
         let file = path == "-" ? 0 : open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }

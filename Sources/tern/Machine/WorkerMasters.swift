@@ -12,7 +12,7 @@ import Worker
 struct WorkerMasters {
     private static let answerSecondsMax: Int64 = 5
     private let configured: [Backend]
-    /// The masters that the cluster named last.
+    /// The masters that the worker last learned from the cluster.
     private let known: [Backend]
     private let files: NodeFiles
 
@@ -46,7 +46,7 @@ struct WorkerMasters {
             masters, group: MultiThreadedEventLoopGroup.singleton,
             logger: Logger(label: "tern") { _ in SwiftLogNoOpLogHandler() })
         if let trouble = clock?.trouble { return [Finding("clock", trouble, remedy: ClockDifference.remedy)] }
-        // The settings may still name masters that have left the cluster.
+        // Ignores unreachable masters that the cluster no longer lists, since the settings may still name them.
         let isServed = masters.contains { answers[$0] != .failed }
         if isServed, !known.isEmpty { masters.removeAll { !known.contains($0) && answers[$0] == .failed } }
         return Diagnosis.mastersOfWorker(masters.map { ("\($0)", answers[$0] != .failed) })

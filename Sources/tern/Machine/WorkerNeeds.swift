@@ -24,13 +24,14 @@ enum WorkerNeeds {
         }
         let hasTables = dlopen("libnftables.so.1", RTLD_NOW) != nil
         needs.append(Need(subject: "libnftables", isThere: hasTables, source: "libnftables1"))
-        // Another runtime may have its plugins anywhere.
+        // Does not check the CNI plugins of an external runtime, which may keep them anywhere.
         let hasPlugins = hasOtherRuntime || NetworkPlugins().areThere
         needs.append(Need(subject: "CNI plugins", isThere: hasPlugins, source: "containernetworking-plugins"))
         return needs
     }
 
-    /// Each once. `hasOtherRuntime`: the worker uses a runtime of the operator's.
+    /// The Debian packages that must still be installed, without duplicates. With `hasOtherRuntime`, the worker uses an
+    /// external container runtime and needs no containerd of its own.
     static func missingPackages(hasOtherRuntime: Bool = false) -> [String] {
         var missing: [String] = []
         for need in needs(hasOtherRuntime: hasOtherRuntime) where !need.isThere && !missing.contains(need.source) {

@@ -22,7 +22,7 @@ enum ServiceNotice {
     /// after the other does not block.
     static func ready(_ status: String) { send("READY=1\nSTATUS=\(status)") }
 
-    /// The process will end soon. Then it must: the manager kills it after the unit's time.
+    /// Reports that the service is stopping. The process must then exit, or systemd kills it after the stop timeout.
     static func stopping() { send("STOPPING=1") }
 
     /// Restores the environment variable, for a program that replaces this one in the same process.
@@ -36,7 +36,7 @@ enum ServiceNotice {
     private static func send(_ text: String, to name: String) throws(CommandFailure) {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        // An abstract name begins with a zero byte, and every byte of its length counts.
+        // `@` marks an abstract socket. Its name begins with a zero byte, and the address length must be exact.
         let bytes = name.hasPrefix("@") ? [0] + Array(name.utf8.dropFirst()) : Array(name.utf8)
         guard name.hasPrefix("/") || name.hasPrefix("@"), bytes.count < MemoryLayout.size(ofValue: address.sun_path)
         else { throw CommandFailure("no name of a socket") }

@@ -11,12 +11,12 @@ enum Signals {
         return semaphore
     }()
 
-    /// Whether the process waits for a signal, or will soon.
+    /// Whether a signal wakes `wait`. If false, a signal ends the process at once.
     private static let isAwaited = Atomic(true)
 
-    /// Makes SIGTERM and SIGINT wake `wait` instead of ending the process. With `endsEarly` they still end it until
-    /// `wait` is called; that is for a start that may wait long for other members and may stop at any point. (A
-    /// signal's default action would not end the first process of a container.)
+    /// Installs handlers so that SIGTERM and SIGINT wake `wait` instead of ending the process. With `endsEarly`, the
+    /// signals still end the process until `wait` or `block()` is called. That suits a start that may wait long for
+    /// other members. The handler exits explicitly, because a container's pid 1 has no default signal actions.
     static func block(endsEarly: Bool = false) {
         // Creates the semaphore before a handler needs it.
         _ = arrived
@@ -30,7 +30,7 @@ enum Signals {
         signal(SIGPIPE, SIG_IGN)
     }
 
-    /// Returns when one of them has arrived.
+    /// Waits until SIGTERM or SIGINT arrives.
     static func wait() async {
         isAwaited.store(true, ordering: .sequentiallyConsistent)
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
