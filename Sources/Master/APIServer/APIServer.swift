@@ -25,7 +25,7 @@ package struct APIServerConfiguration: Sendable {
     package var build: ProgramBuild?
     package var readsInFlightMax = 4000
     package var writesInFlightMax = 2000
-    /// A watch whose client leaves more bytes unread is ended.
+    /// A watch is ended if its client leaves more than this many bytes unread.
     var watchBacklogBytesMax = 16 << 20
     package var watchersMax = 100_000
     /// The size limit for all large answers that clients have not read yet. Each account may always have one such
@@ -41,7 +41,8 @@ package struct APIServerConfiguration: Sendable {
     package var replansWithin = Duration.seconds(2)
     /// The time limit for all webhooks of one write, as upstream's for a request.
     package var webhookTimeMax = Duration.seconds(34)
-    /// A separate executor for Lease renewals; nil to use the same one as other writes.
+    /// A separate executor for writes of Leases, so that renewals do not queue behind other writes; nil to share
+    /// theirs.
     package var urgent: (any TaskExecutor)?
     /// Reaches kubelets for logs, exec and attach. If nil, those requests get 503.
     package var kubelet: KubeletAccess?
@@ -52,13 +53,13 @@ package struct APIServerConfiguration: Sendable {
     package var services: (any ServiceResolver)?
     /// The HTTP proxy for webhooks that are addressed by URL.
     package var outboundProxy = OutboundProxy()
-    /// Answers `/dashboard`. If nil, there is no such path.
+    /// Serves the pages below `/dashboard`. If nil, that path does not exist.
     package var pages: (any MasterPages)?
     /// Gets a span of every request. If nil, requests are not traced.
     package var tracer: Tracer?
     /// The health of the KMS plugins that encrypt values.
     package var plugins: PluginHealth = { nil }
-    /// The client certificate for aggregated servers, which makes them trust the user in the headers.
+    /// The front-proxy client certificate. Aggregated API servers trust the `X-Remote-User` headers because of it.
     package var frontProxy: TLSIdentity?
 
     package init(name: String) { self.name = name }
@@ -137,7 +138,7 @@ package final class APIServer: HTTPService {
         registerStorageMetrics()
     }
 
-    /// The store's webhooks refer to the store itself: this breaks the circle.
+    /// Breaks the reference cycle between `objects` and its webhook client, which resolves Services through `objects`.
     deinit { lateServices.use(nil) }
 
     /// Begins to follow the store; call once, after the replica has started.
@@ -168,13 +169,14 @@ package final class APIServer: HTTPService {
         feed.stop()
     }
 
-    /// A client for this master's controllers. It skips HTTP and authentication; admission and authorization see
-    /// `user`.
+    /// Returns a client for this master's controllers. It skips HTTP and authentication, and acts as `user`. With a
+    /// `fence`, its writes take effect only in that Raft term.
     package func client(as user: UserInfo = .loopback, fence: Term? = nil) -> InProcessClient {
         InProcessClient(objects: objects, feed: feed, user: user, fence: fence)
     }
 
-    /// The HTTP server's answer to requests that it refuses itself (too large, malformed, too slow): a Status.
+    /// Builds the Status response for a request that the HTTP server itself refuses as too large, malformed or too
+    /// slow.
     @Sendable package static func answer(to error: HTTPServerError) -> HTTPAnswer {
         let status = Status.failure(Status.reason(of: error.status), error.message, code: error.status).status
         let retry = error.status == 429 ? [("retry-after", "1")] : []

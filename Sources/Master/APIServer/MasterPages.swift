@@ -23,7 +23,7 @@ package struct MasterPageRequest: Sendable {
     let server: APIServer
     /// The parts of the path after the root.
     package let path: [String]
-    /// The API's objects, without regard to the user's rights.
+    /// A reader of all API objects. It does not check the user's permissions; use `mayRead` or `require` for that.
     package let objects: any ObjectReader
 
     /// Whether the user may read this through the API.
@@ -96,7 +96,8 @@ extension APIServer {
         return true
     }
 
-    /// A linearizable view or, without a leader, this master's possibly stale state: the dashboard is needed most then.
+    /// Returns a linearizable view. Without a leader, returns this master's possibly stale state, because the dashboard
+    /// is needed most then.
     private func latestView() async -> KVView {
         do throws(StatusError) {
             if !objects.store.isLeaderless { return try await objects.store.read(.linearizable).view }

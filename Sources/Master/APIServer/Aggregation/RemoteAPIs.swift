@@ -12,8 +12,8 @@ import Objects
 import Synchronization
 
 final class RemoteAPIs: Sendable {
-    /// The pause between two rounds. Servers that answer are checked again after `confirmAfter`, others after
-    /// `repeatAfter`.
+    /// The pause between two rounds of checks. An available server is checked again after `confirmAfter`, an
+    /// unavailable one after `repeatAfter`.
     static let interval = Duration.seconds(1)
     static let confirmAfter = Duration.seconds(30)
     static let repeatAfter = Duration.seconds(2)
@@ -38,7 +38,8 @@ final class RemoteAPIs: Sendable {
     private let check: RemoteCheck
     private let catalogue: LiveCatalogue
     private let identity: TLSIdentity?
-    /// Versions without stored objects that this server answers unless an APIService registers another server for them.
+    /// API versions without stored objects, such as `metrics.k8s.io`, that this master serves itself unless an
+    /// APIService registers another server for them.
     private let own: [RemoteVersion]
     private let metrics: AvailabilityMetrics
     private let logger: Logger
@@ -191,7 +192,7 @@ final class RemoteAPIs: Sendable {
         }
     }
 
-    /// Writes the condition when it differs.
+    /// Writes the APIService's condition `Available`, unless it is unchanged.
     private static func write(
         _ outcome: RemoteCheck.Outcome, _ name: String, _ client: any ObjectClient
     ) async throws(StatusError) {

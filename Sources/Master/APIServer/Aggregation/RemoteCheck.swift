@@ -103,8 +103,8 @@ struct RemoteCheck: Sendable {
     }
 }
 
-/// The headers that name the user to an aggregated server. It trusts them because the master shows the certificate of
-/// the front proxy.
+/// Builds the `X-Remote-*` headers that identify the user to an aggregated API server. That server trusts them because
+/// the master presents the front-proxy client certificate.
 enum RemoteUser {
     static func headers(_ user: UserInfo) -> [(String, String)] {
         var headers = [("x-remote-user", user.name)]

@@ -8,7 +8,7 @@ enum UsageAPI {
     static let group = "metrics.k8s.io"
     static let path = "/apis/metrics.k8s.io/v1beta1"
 
-    /// The version in the form of discovery. Its low priority keeps `pods` a resource of the core group.
+    /// The discovery entry of this API version. Its priority is low, so that `kubectl get pods` still means core pods.
     static let version = RemoteVersion(
         group: group, version: "v1beta1", groupPriority: 100, versionPriority: 100,
         rows: [

@@ -14,7 +14,7 @@ struct AuditEntry: Sendable {
 }
 
 final class AuditCourier: Sendable {
-    /// Calls `done` of each entry, then the closure.
+    /// Delivers a batch. A backend must call each entry's `done`, and then `finished`.
     typealias Backend = @Sendable ([AuditEntry], _ finished: @escaping @Sendable () -> Void) -> Void
 
     private struct State {

@@ -7,7 +7,7 @@ import Synchronization
 
 /// A body as the client or the server sent it.
 struct AuditBody: Sendable {
-    /// Longer bodies are left out.
+    /// A body above this size is left out of the event.
     static let bytesMax = 8 << 20
 
     let bytes: ByteBuffer
@@ -15,7 +15,7 @@ struct AuditBody: Sendable {
     let schema: SchemaTable
 
     var tree: JSON? {
-        // JSON patches are lists, apply patches YAML.
+        // Maps patch types to their encoding: `*-patch+json` is JSON, and an apply patch is YAML.
         let type = contentType.flatMap { MediaType($0)?.type } ?? "application/json"
         let isPatch = type.hasSuffix("-patch+json")
         let plain = isPatch ? "application/json" : type == "application/apply-patch+yaml" ? "application/yaml" : type
@@ -100,7 +100,7 @@ struct AuditEvent: Sendable {
         return answer
     }
 
-    /// The object of the request. Parts that the path does not contain come from the body.
+    /// Builds the event's `objectRef`. Fields that the path does not contain come from the body of a create or update.
     private func reference(_ body: JSON?) -> JSON {
         let isObject = ["create", "update"].contains(attributes.verb)
         let metadata = isObject ? body?["metadata"] : nil
@@ -176,7 +176,7 @@ final class AuditRecord: Sendable {
         return short.count <= bytesMax ? short : nil
     }
 
-    /// A line of the log for an event's text.
+    /// Turns an event's text into a line of the log file, by adding `kind`, `apiVersion` and a newline.
     static func line(_ text: [UInt8]) -> [UInt8] {
         var line = lineStart
         line.reserveCapacity(lineStart.count + text.count)

@@ -21,7 +21,7 @@ package struct AuditFile: Sendable {
     private let ending: String
     private var file: Int32 = -1
     private var size = 0
-    /// The last line is incomplete: the next one begins on a new line.
+    /// Whether the last write left an incomplete line, so that the next write must begin with a newline.
     private var isTorn = false
     private let now: @Sendable () -> Double
 

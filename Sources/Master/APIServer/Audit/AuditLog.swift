@@ -64,7 +64,8 @@ final class AuditLog: Sendable {
         begin(AuditTrail(event, decision, self), by: caller ?? .anonymous, done)
     }
 
-    /// Writes the first event. Requests that wait for that are limited, and shared fairly among users.
+    /// Writes the request's first event. The number of requests that wait for a blocking backend is limited, and the
+    /// limit is shared fairly among users.
     private func begin(
         _ trail: AuditTrail, by user: UserInfo, _ done: @escaping @Sendable (AuditTrail?, StatusError?) -> Void
     ) {
@@ -132,7 +133,8 @@ extension AuditLog {
         return agent.utf8.count <= agentMax ? agent : String(agent.unicodeScalars.prefix(agentMax)) + "...TRUNCATED"
     }
 
-    /// The addresses in the headers of proxies, then the peer's. A client can forge all but the last.
+    /// The event's `sourceIPs`: the addresses in `X-Forwarded-For` and `X-Real-IP`, then the address of the connection.
+    /// A client can forge all but the last.
     private static func sources(_ request: HTTPRequest) -> [String] {
         var found = (request.header("x-forwarded-for") ?? "").split(separator: ",").map { part in
             String(part.filter { $0 != " " })
@@ -144,7 +146,7 @@ extension AuditLog {
         return found
     }
 
-    /// The names of the wrong credentials.
+    /// The message for a failed authentication. It lists the methods that the client tried.
     private static func attempts(_ request: HTTPRequest) -> String {
         var methods: [String] = []
         let scheme = (request.header("authorization") ?? "").prefix { $0 != " " }.lowercased()

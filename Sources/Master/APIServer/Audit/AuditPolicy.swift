@@ -32,7 +32,7 @@ package struct AuditDecision: Sendable, Equatable {
 }
 
 package struct AuditPolicy: Sendable {
-    /// The faults of a refused file, each with its place.
+    /// The error for an invalid policy file. It describes the first invalid field.
     package struct Problem: Error, Equatable, CustomStringConvertible {
         package let description: String
     }

@@ -8,6 +8,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         case deliver([Entry])
         /// Ask again after this many seconds.
         case wait(seconds: Double)
+        /// Nothing is to be done until the queue changes.
         case rest
     }
 
@@ -74,7 +75,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         guard let throttle = delivery.throttle else { return nil }
         tokens = min(Double(throttle.burst), tokens + (now - tokensAt) * throttle.batchesPerSecond)
         tokensAt = now
-        // Slightly less than one, to allow for rounding.
+        // Compares with slightly less than one token, to allow for rounding errors.
         guard tokens >= 0.999 else { return now + (1 - tokens) / throttle.batchesPerSecond }
         tokens -= 1
         return nil

@@ -21,10 +21,10 @@ package struct AuditDelivery: Sendable, Hashable {
     package enum Mode: String, Sendable, CaseIterable {
         /// Events wait in a buffer. A full buffer drops new ones.
         case batch
-        /// A request continues, and its answer is sent, when the backend has the event. No event is dropped for lack of
-        /// room.
+        /// A request is carried out, and its response is sent, only once the backend has handled the event. No event is
+        /// dropped for lack of buffer space.
         case blocking
-        /// The same, and a request fails when its first event is not stored.
+        /// Like `blocking`, but the request also fails if its first event cannot be stored.
         case strict = "blocking-strict"
     }
 
@@ -32,7 +32,7 @@ package struct AuditDelivery: Sendable, Hashable {
     /// The remaining settings are for the mode `batch`.
     package var bufferEventsMax = 10_000
     package var batchEventsMax: Int
-    /// A smaller batch leaves this long after its first event.
+    /// A batch that is not full is sent after it has waited this long.
     package var batchWaitSeconds = 30.0
     /// The rate limit for batches; nil sends them as fast as the backend accepts them.
     package var throttle: Throttle?

@@ -33,10 +33,10 @@ final class AuditTrail: Sendable {
         state = Mutex(State(event: event))
     }
 
-    /// The client left before its request was complete.
+    /// Ends the trail if the client disconnected before its request was complete.
     deinit { end() }
 
-    /// The request leaves no events.
+    /// Ends the trail without writing any event.
     func drop() { state.withLock { $0.isOver = true } }
 
     /// Writes the request's first event, unless authentication failed. `then` is called when the request may continue;
@@ -47,7 +47,7 @@ final class AuditTrail: Sendable {
         if isOmitted { log.waitForRoom(then: then) } else { write(.received, then: then) }
     }
 
-    /// Adds a short text that explains a decision. The first value of a key stays.
+    /// Adds an audit annotation, unless the key already has a value.
     func annotate(_ key: String, _ value: String) {
         state.withLock { state in
             if state.event.annotations[key] == nil { state.event.annotations[key] = value }
@@ -78,12 +78,12 @@ final class AuditTrail: Sendable {
             return state.event.isKnown
         }
         if isKnown { return end(then: send) }
-        // A request with wrong credentials has only this event.
+        // A request that failed authentication gets only a `ResponseStarted` event.
         state.withLock { $0.isOver = true }
         write(.started) { _ in send() }
     }
 
-    /// The head of an answer is being sent.
+    /// Records that the response headers are being sent. Watches and streams get a `ResponseStarted` event.
     func began(_ request: AuditedRequest, _ code: Int) {
         note(request)
         let isFirst = state.withLock { state -> Bool in
@@ -116,7 +116,8 @@ final class AuditTrail: Sendable {
         response.onClose { [weak response] in self.end(status: response?.status) }
     }
 
-    /// Keeps the request's body: the level may include it, and for a create only the body names the object.
+    /// Keeps the request's body if the audit level includes it. Also keeps it for a create or update, because the
+    /// event's `objectRef` is completed from the body.
     private func note(_ request: AuditedRequest) {
         let sent = request.request
         let isNamed = !["create", "update"].contains(request.attributes.verb)

@@ -10,7 +10,7 @@ struct AuditWebhook: Sendable {
     /// The maximum number of batches that are sent concurrently.
     static let requestsMax = 16
     private static let answerTime = TimeAmount.seconds(30)
-    /// The answer's content is not used.
+    /// The size limit of the webhook's response, whose content is ignored.
     private static let answerBytesMax = 1 << 20
 
     private let settings: AuditWebhookSettings

@@ -11,7 +11,7 @@ package final class Catalogue: Sendable {
     }
 
     package let schema: SchemaTable
-    /// Versions of groups that other servers answer.
+    /// The API versions that aggregated API servers serve.
     let remote: [RemoteVersion]
     private let version: String
     private let older: OpenAPIv2Base

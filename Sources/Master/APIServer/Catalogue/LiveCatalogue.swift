@@ -95,12 +95,13 @@ package final class LiveCatalogue: Sendable {
         making.withLock { Set($0.builtIn.served.map { "\($0.group)/\($0.version)" }) }
     }
 
-    /// `follower` is called with the new kinds before any request sees them. It must not block or read the catalogue.
+    /// Registers a callback that gets the new kinds before any request sees them. It must not block or read the
+    /// catalogue.
     func prepare(_ follower: @escaping @Sendable (SchemaTable) -> Void) {
         making.withLock { $0.preparing.append(follower) }
     }
 
-    /// `follower` is called after each change, on any thread. It must not block.
+    /// Registers a callback that runs after each change, on any thread. It must not block.
     package func onChange(_ follower: @escaping @Sendable () -> Void) {
         making.withLock { $0.following.append(follower) }
     }
@@ -140,7 +141,7 @@ extension LiveCatalogue {
 }
 
 extension LiveCatalogue.Making {
-    /// Returns whether any definition has changed.
+    /// Reloads the CRDs from `view`, and returns whether any has changed.
     fileprivate mutating func read(_ view: KVView, _ shelf: SchemaShelf) -> Bool {
         var found: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
         var isNew = false

@@ -28,7 +28,8 @@ package struct InProcessClient: ObjectClient {
     }
 
     private func resource(_ name: GroupVersionResource) throws(StatusError) -> ResourceSchema {
-        // The objects of a version that is no longer served must still be found when their definition goes.
+        // Also accepts unserved versions of a custom resource, whose objects must still be found when the CRD is
+        // deleted.
         guard let resource = objects.schema.resource(name), resource.isServed || resource.custom != nil else {
             throw Status.unknownResource()
         }
@@ -72,8 +73,8 @@ package struct InProcessClient: ObjectClient {
         return tree
     }
 
-    /// The object in the version that is asked for, also when a webhook converts to it: each version says itself where
-    /// its scale is. `parameters` mean nothing here.
+    /// Gets an object or its subresource in the requested version, calling the conversion webhook if necessary. The
+    /// version matters because each one defines its own scale paths. `parameters` is ignored.
     package func get(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
@@ -185,7 +186,8 @@ package struct InProcessClient: ObjectClient {
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
         let given = try call("patch", resource, namespace, name, subresource)
-        // The loops change metadata, which is the same in all versions; only the place of a scale differs.
+        // Patches in the stored version, which needs no conversion webhook: controllers patch metadata, which is the
+        // same in all versions. Only the scale subresource depends on the version.
         let call = subresource == "scale" ? given : objects.inStoredVersion(given, objects.store.view())
         return try await objects.patch(call, type, patch, BodyDecoder(schema: objects.schema)).object
     }

@@ -7,7 +7,7 @@ import Logging
 import Synchronization
 
 final class SecretUses: Sendable {
-    /// The maximum number of Secrets that wait for a write; others are written at a later use.
+    /// The maximum number of concurrent label updates. A Secret beyond it is labelled at a later use.
     private static let pendingMax = 64
     private let pending = Mutex<Set<Identification.Secret>>([])
 

@@ -27,7 +27,7 @@ struct ConversionReview {
         isList = originals.count > 1
     }
 
-    /// A conversion error. As in Kubernetes, it has no reason.
+    /// Builds a conversion error. As in Kubernetes, the Status has an empty `reason`.
     static func refusal(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
 
     /// An error that begins `conversion webhook for G/V, Kind=K`.

@@ -59,7 +59,8 @@ final class ObjectConverter: Sendable {
         return traits.version(of: stored) != traits.version
     }
 
-    /// The object in the version of `resource`, if that takes no call.
+    /// Returns the object in the version of `resource` if no conversion is needed or the result is cached; otherwise
+    /// nil.
     func known(_ item: StoredItem, as resource: ResourceSchema) -> StoredObject? {
         guard Self.isNeeded(item.stored, resource), let traits = resource.custom?.traits else { return item.stored }
         return state.withLock {
@@ -67,7 +68,8 @@ final class ObjectConverter: Sendable {
         }
     }
 
-    /// The objects in the version of `resource`, in the given order.
+    /// Converts the objects to the version of `resource`, keeping their order. Each object comes from the cache, from a
+    /// call that another request has already started, or from a new call.
     func convert(
         _ items: [StoredItem], to resource: ResourceSchema, _ schema: SchemaTable, _ view: KVView
     ) async throws(StatusError) -> [StoredObject] {
@@ -140,7 +142,8 @@ final class ObjectConverter: Sendable {
         }
     }
 
-    /// Divides a list into calls, by version, number and size.
+    /// Splits the objects into one part per webhook call. A part has one stored version and stays within the call
+    /// limits.
     private static func parts(_ items: [StoredItem]) -> [[StoredItem]] {
         var parts: [[StoredItem]] = []
         for (_, group) in Dictionary(grouping: items, by: \.stored.version).sorted(by: { $0.key < $1.key }) {

@@ -11,7 +11,7 @@ struct CustomSchemaForm {
         let source = custom.source
         var tree: JSON
         if isV2 && Self.isOpen(source) {
-            // If any property is named here, clients refuse all others.
+            // Lists no properties, because v2 clients would then refuse all unlisted fields.
             tree = ["type": "object"]
         } else {
             tree = schema(source)
@@ -52,7 +52,7 @@ struct CustomSchemaForm {
         return tree
     }
 
-    /// Members of a schema that OpenAPI v2 does not have, or that do not describe values.
+    /// The schema keywords that are removed for OpenAPI v2, because v2 lacks them or they do not constrain values.
     private static let dropped: Set<String> = ["allOf", "anyOf", "oneOf", "not", "nullable", "example", "externalDocs"]
 
     private func member(_ member: JSONObject.Member) -> JSONObject.Member? {

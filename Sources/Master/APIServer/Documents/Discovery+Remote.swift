@@ -5,8 +5,9 @@ import Objects
 import Access
 
 extension Discovery {
-    /// Adds the groups of aggregated servers: built-in groups come first, the others by the priorities of their
-    /// APIServices. A client that knows only the name of a resource takes the first group that has it.
+    /// Adds the groups of aggregated API servers, and sorts all groups: built-in ones first, the others by the
+    /// priorities of their APIServices. The order matters, because a client that knows only a resource's name takes the
+    /// first group that has it.
     static func ordered(_ groups: [Group], _ served: [ResourceSchema], _ remote: [RemoteVersion]) -> [Group] {
         if remote.isEmpty { return groups }
         let builtIn = Set(served.filter { $0.custom == nil }.map(\.group))
@@ -29,7 +30,7 @@ extension Discovery {
         return ranked.sorted { ($0.0, $1.1) > ($1.0, $0.1) }.map(\.2)
     }
 
-    /// A version in the aggregated form.
+    /// Converts an aggregated server's resource list to an entry of the aggregated discovery document.
     static func version(_ remote: RemoteVersion) -> JSON {
         let resources = remote.resources.map { row, subresources -> JSON in
             var tree = resource(row, remote)

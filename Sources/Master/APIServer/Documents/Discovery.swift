@@ -155,7 +155,7 @@ extension Discovery {
         return tree
     }
 
-    /// Identifies the version in which objects are stored, by the beginning of a digest that clients compare.
+    /// Computes `storageVersionHash`, which changes when the version in which objects are stored changes.
     private static func storageVersionHash(_ schema: ResourceSchema) -> String {
         let version = schema.custom?.traits.storageVersion ?? schema.version
         let text = "\(schema.resource.stored.group)/\(version)/\(schema.kind.kind)"

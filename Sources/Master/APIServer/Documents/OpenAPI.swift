@@ -9,7 +9,7 @@ import Synchronization
 final class OpenAPI: Sendable {
     static let documentsKeptMax = 6
 
-    /// A larger document is made again for each request.
+    /// A document above this size is not cached, but built again for each request.
     static let documentBytesMax = 16 << 20
 
     private let schema: SchemaTable
@@ -17,7 +17,7 @@ final class OpenAPI: Sendable {
     private let version: String
     private let older: OpenAPIv2Base
     let index: ByteBuffer
-    /// Identifies the state of all documents together.
+    /// A hash over all documents. It is the ETag of the v2 document.
     let hash: String
     private let names: [String: Name]
     private let kept = Mutex<[String: ByteBuffer]>([:])
@@ -62,18 +62,18 @@ final class OpenAPI: Sendable {
         group.isEmpty ? "api/\(version)" : "apis/\(group)/\(version)"
     }
 
-    /// Identifies the state of one document; nil if the name is unknown.
+    /// The hash of one v3 document, for its ETag and URL; nil if the name is unknown.
     func hash(_ name: String) -> String? { names[name]?.hash }
 
     func url(_ name: String) -> String { "/openapi/v3/\(name)?hash=\(hash(name) ?? "")" }
 
-    /// The document of `apis/apps/v1`, ...; nil if the name is unknown.
+    /// The v3 document with a name such as `apis/apps/v1`; nil if the name is unknown.
     func document(_ name: String) -> ByteBuffer? {
         guard let found = names[name] else { return nil }
         return kept(name, make: { Wire.buffer(make(found.group, found.version)) })
     }
 
-    /// The v2 document, as JSON or as the message that Go clients ask for.
+    /// The v2 document, as JSON or as the protobuf message that Go clients ask for.
     func v2(protobuf: Bool) -> ByteBuffer {
         kept(Self.olderName(protobuf)) {
             let (paths, definitions) = OpenAPIv2.others(schema, remote.compactMap(\.older))
@@ -86,7 +86,7 @@ final class OpenAPI: Sendable {
 
     private static func olderName(_ protobuf: Bool) -> String { protobuf ? "v2.pb" : "v2" }
 
-    /// The v2 document if it was already made. Making it takes too long for an event loop.
+    /// The v2 document if it is cached; otherwise nil. Use it on an event loop, where building would take too long.
     func ready(protobuf: Bool) -> ByteBuffer? { kept.withLock { $0[Self.olderName(protobuf)] } }
 
     private func kept(_ name: String, make: () -> ByteBuffer) -> ByteBuffer {

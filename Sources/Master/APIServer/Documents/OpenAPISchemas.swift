@@ -26,7 +26,7 @@ struct OpenAPISchemas {
         pending.append(type)
     }
 
-    /// A resource with the kinds of its subresources and its list.
+    /// Adds the schemas of a resource, of its subresources and of its list.
     mutating func add(_ resource: ResourceSchema) {
         add(resource.definition, kind: resource.kind)
         if let custom = resource.custom {

@@ -29,8 +29,8 @@ enum OpenAPIv2 {
         return definitions(schemas.tree, Set(custom.map(\.definition))).object ?? [:]
     }
 
-    /// The paths and definitions of custom resources and of other servers. A definition that several have is shown as
-    /// this server has it.
+    /// The paths and definitions that custom resources and aggregated API servers add to the document. If a definition
+    /// name occurs more than once, this server's definition wins.
     static func others(
         _ schema: SchemaTable, _ remote: [RemoteDocument]
     ) -> (paths: JSONObject, definitions: JSONObject) {
@@ -53,7 +53,7 @@ enum OpenAPIv2 {
         return .object(JSONObject(uniqueMembers: members))
     }
 
-    /// Types that v3 describes by alternatives, which v2 does not have.
+    /// Replacements for the types that v3 describes with `oneOf`, which v2 does not have.
     private static let wellKnown: [String: JSON] = [
         "io.k8s.apimachinery.pkg.api.resource.Quantity": ["type": "string"],
         "io.k8s.apimachinery.pkg.util.intstr.IntOrString": ["type": "string", "format": "int-or-string"]

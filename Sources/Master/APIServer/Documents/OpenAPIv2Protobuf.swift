@@ -37,7 +37,7 @@ enum OpenAPIv2Protobuf {
         return out.bytes
     }
 
-    /// A message that holds pairs of a name and a message.
+    /// Encodes each member of `tree` as a name-value pair in the repeated field `number`.
     private static func named(_ tree: JSON?, _ number: UInt32, _ encode: (JSON) -> [UInt8]) -> [UInt8] {
         var out = ProtobufWriter()
         for member in tree?.object ?? [:] { out.field(number, bytes: pair(member.key, encode(member.value))) }

@@ -75,9 +75,9 @@ struct RemoteVersion: Sendable, Hashable {
     var rows: [JSON]
     /// Whether the server has confirmed the rows recently.
     var isCurrent: Bool
-    /// The path of its OpenAPI v3 document, with a hash; nil if it has none.
+    /// The URL path of this version's OpenAPI v3 document, with a hash; nil if there is none.
     var openAPI: String?
-    /// Its part of the server's OpenAPI v2 document; nil if it has none.
+    /// This version's part of the server's OpenAPI v2 document; nil if there is none.
     var older: RemoteDocument?
 
     /// The row of a resource, then those of its subresources.

@@ -26,7 +26,7 @@ final class FlowRoute: Sendable {
         ]
     }
 
-    /// A random seed, so that no client can choose a name whose flow shares the queues of another one.
+    /// A random seed for the flow hash, so that no client can pick a name that collides with another flow's queues.
     private static let seed = UInt64.random(in: 0 ... .max)
 
     /// A hash of the request's flow.
@@ -59,10 +59,10 @@ final class FlowControl: Sendable {
     }
 
     var plan: FlowPlan { current.withLock { $0 } }
-    /// The result of the last lending.
+    /// The result of the last seat lending: the fraction of its target that each level got (`seat_fair_frac`).
     var fraction: Double { lending.withLock { $0 } }
 
-    /// Replaces the plan by one of new objects.
+    /// Rebuilds the plan from these PriorityLevelConfigurations and FlowSchemas.
     func replace(levels: [JSON], schemas: [JSON]) {
         let isEmpty = levels.isEmpty && schemas.isEmpty
         let settings = Self.complete(levels, with: FlowDefaults.levelObjects, isEmpty).map { LevelSettings($0) }
@@ -91,7 +91,8 @@ final class FlowControl: Sendable {
         current.withLock { $0 = FlowPlan(routes: routes, levels: levels + retired) }
     }
 
-    /// The two mandatory objects of each kind always exist. An empty store has all defaults.
+    /// Adds the mandatory objects `exempt` and `catch-all` if they are missing. If the store has no flow control
+    /// objects at all (`isEmpty`), adds all default objects.
     private static func complete(_ objects: [JSON], with defaults: [JSON], _ isEmpty: Bool) -> [JSON] {
         let names = Set(objects.map(\.name))
         return objects
@@ -120,7 +121,7 @@ final class FlowControl: Sendable {
     }
 }
 
-// The store.
+// Reading the configuration from the store.
 extension FlowControl {
     private static let prefix = "/registry/flowcontrol.apiserver.k8s.io/"
 

@@ -28,7 +28,8 @@ final class FlowCounts: Sendable {
 
     struct Values: Sendable {
         var dispatched = 0
-        /// The number of requests that never waited and took one seat. Only the execution histogram counts them.
+        /// The number of requests that took one seat without waiting. To keep them cheap, they are added to the wait
+        /// and seat histograms only in `now`.
         var plain = 0
         var refused: [SeatQueues.Refusal: Int] = [:]
         var executing = 0

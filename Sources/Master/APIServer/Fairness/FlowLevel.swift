@@ -39,7 +39,7 @@ final class FlowLevel: Sendable {
 
     enum Turn: Sendable {
         case now(FlowSeat)
-        /// `proceed` is called later.
+        /// The request is queued; its `proceed` callback is called later.
         case later(SeatQueues.Ticket)
         case refused(SeatQueues.Refusal)
     }
@@ -149,8 +149,8 @@ final class FlowLevel: Sendable {
 
 // Limits of the level.
 extension FlowLevel {
-    /// Applies the settings of the stored object. A new level begins with its nominal seats less half of those that it
-    /// can lend.
+    /// Applies the settings of the PriorityLevelConfiguration. A new level begins with its nominal seats minus half of
+    /// its lendable seats.
     func configure(_ settings: LevelSettings, _ limits: SeatLimits, isNew: Bool) {
         let now = MonotonicTime.seconds()
         start(at: now) { state in
@@ -167,7 +167,7 @@ extension FlowLevel {
         }
     }
 
-    /// The stored object is deleted: running requests finish in this level, new ones go to others.
+    /// Marks the level as deleted. It still serves the requests that it has, but gets no new ones.
     func retire() { state.withLock { $0.isRetired = true } }
 
     /// Ends a measuring period, and returns the level's demand for seat lending.
@@ -179,7 +179,8 @@ extension FlowLevel {
         }
     }
 
-    /// A level with shares keeps at least one seat. Without one its requests would wait until the next lending.
+    /// Sets the level's seats after a lending period. A level with a nominal share keeps at least one seat, because its
+    /// requests would otherwise wait until the next period.
     func setSeats(_ lent: Int) {
         let now = MonotonicTime.seconds()
         start(at: now) { state in

@@ -57,7 +57,7 @@ struct FlowMetrics: Sendable {
         families = made
     }
 
-    /// Removes the series of deleted levels and schemas.
+    /// Sets all series from the current plan. Clears them first, so that deleted levels and schemas disappear.
     func take(_ flows: FlowControl) {
         for family in families.values { family.remove() }
         let plan = flows.plan

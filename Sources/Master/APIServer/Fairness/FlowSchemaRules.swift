@@ -23,7 +23,7 @@ final class FlowSchemaRules: Sendable {
     private struct Subject: Sendable {
         enum Kind: Sendable { case everybody, user, group, accounts }
         let kind: Kind
-        /// A name; for service accounts the beginning of their user names, which contains the namespace.
+        /// The user or group name. For `.accounts`, the prefix `system:serviceaccount:NAMESPACE:`.
         let text: String
     }
 
@@ -99,7 +99,7 @@ final class FlowSchemaRules: Sendable {
     /// Whether any request of the user can match.
     func concerns(_ user: UserInfo) -> Bool { rules.contains { Self.matches($0.subjects, user) } }
 
-    /// `resource` is `pods` or `pods/status`.
+    /// Whether the request matches this FlowSchema. `resource` includes the subresource, as in `pods/status`.
     func matches(_ request: RequestAttributes, _ resource: String) -> Bool {
         for rule in rules where Self.matches(rule.subjects, request.user) {
             let isTaken =

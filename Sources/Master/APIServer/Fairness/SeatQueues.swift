@@ -11,6 +11,7 @@ package struct SeatQueues: Sendable {
         package var seats: Int?
         /// The number of queues. With 0, a request that finds no free seat is rejected.
         package var queues = 0
+        /// The number of queues that one flow may use (`handSize`).
         package var hand = 0
         /// The maximum number of requests that may wait in one queue.
         package var lengthMax = 0
@@ -69,7 +70,7 @@ package struct SeatQueues: Sendable {
         package var seatsInUse = 0
         var requestsInUse = 0
         var seatsWaiting = 0
-        /// The virtual time at which its next request begins.
+        /// The virtual time at which the queue's next request starts.
         var next = 0.0
 
         var length: Int { waiting.count - first }
@@ -89,7 +90,7 @@ package struct SeatQueues: Sendable {
         }
     }
 
-    /// The expected duration of a request, corrected when it ends.
+    /// The duration that a request is assumed to take. Its queue is charged the difference when the request ends.
     static let expectedSeconds = 0.003
 
     package private(set) var shape: Shape
@@ -136,7 +137,7 @@ package struct SeatQueues: Sendable {
         return .queued(lastTicket, length: queues[place].length)
     }
 
-    /// A request ended after `seconds`. Returns the requests that may begin now.
+    /// Releases the seats of a request that ran for `seconds`. Returns the waiting requests that may begin now.
     package mutating func leave(_ holding: Holding, seconds: Double, now: Double) -> [Start] {
         if busy.isEmpty {
             seatsInUse -= holding.width
@@ -176,7 +177,7 @@ package struct SeatQueues: Sendable {
         return seatsInUse + width <= seats || (seatsInUse == 0 && seats > 0)
     }
 
-    /// Virtual time advances at the rate of service that each busy queue gets if all get the same.
+    /// Advances the virtual time by the service that each busy queue would have got from an equal split of the seats.
     private mutating func advance(_ now: Double) {
         let elapsed = now - changedAt
         changedAt = max(now, changedAt)
@@ -246,8 +247,8 @@ extension SeatQueues {
             mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
             mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
             mixed ^= mixed >> 31
-            // An index among the queues that are left. Each chosen queue with a smaller or equal index moves it up by
-            // one.
+            // Picks an index among the queues not yet chosen, then converts it to a queue number by skipping the chosen
+            // queues.
             var card = Int(mixed % UInt64(count - turn))
             var place = 0
             while place < dealt.count, dealt[place] <= card {

@@ -36,7 +36,7 @@ package struct LevelSettings: Sendable, Equatable {
     }
 }
 
-/// The seats of a level by its shares, and the least and most that it has while levels lend.
+/// A priority level's nominal seats, and its lower and upper limits when levels lend seats to each other.
 package struct SeatLimits: Sendable, Equatable {
     package var nominal = 0
     package var lower = 0
@@ -70,7 +70,7 @@ package struct SeatDemand: Sendable, Equatable {
     package var deviation = 0.0
     /// The smoothed demand. It falls slowly, so that a level with occasional demand keeps some seats.
     var smoothed = 0.0
-    /// The weight of the old value after each period.
+    /// The smoothing coefficient: the weight of the old value in each period.
     package static let memory = 0.977
 
     package init() {}
@@ -84,7 +84,7 @@ package struct SeatDemand: Sendable, Equatable {
     }
 }
 
-/// Lends seats.
+/// Redistributes seats among the priority levels according to their demand (borrowing in API Priority and Fairness).
 package enum SeatLending {
     package struct Level: Sendable {
         package var limits: SeatLimits
@@ -107,7 +107,8 @@ package enum SeatLending {
     package struct Outcome: Sendable, Equatable {
         /// The seats of each priority level, in the order of the levels.
         package var seats: [Int]
-        /// The part of its target that each level gets within its limits; 0 when seats are short.
+        /// The fraction of its target that each level gets, within its limits; 0 if the seats do not cover all
+        /// entitlements.
         package var fraction: Double
     }
 
@@ -135,7 +136,7 @@ package enum SeatLending {
         min(Double(level.limits.upper), max(Double(level.due), fraction * max(0.001, level.target)))
     }
 
-    /// The fraction at which all levels together have `sum` seats. The sum grows with the fraction.
+    /// Finds by bisection the fraction at which all levels together have `sum` seats.
     private static func fraction(_ levels: [Level], sum: Double) -> Double {
         func total(_ fraction: Double) -> Double { levels.reduce(0) { $0 + seats($1, fraction) } }
         var low = 0.0

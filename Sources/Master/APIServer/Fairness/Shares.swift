@@ -15,7 +15,7 @@ package struct Shares: Sendable {
     /// Denied requests that wait for a ReadIndex to confirm the denial, by client address.
     package let doubtful: FairBudget
 
-    /// Smaller answers are not counted.
+    /// A response up to this size is not charged to `answers`.
     static let smallAnswerBytes = 64 << 10
 
     init(reads: Int, writes: Int, watchers: Int, answerBytes: Int) {

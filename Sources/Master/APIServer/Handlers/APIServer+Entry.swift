@@ -23,7 +23,7 @@ extension APIServer {
     /// Whether the body is streamed, as it is for requests that are proxied to another server.
     package func streamsBody(of head: HTTPRequest) -> Bool {
         if remote.api(for: head.path) != nil { return true }
-        // Most paths have no "x". Looking for a byte is much cheaper than looking for a word, or parsing the path.
+        // Checks for the byte "x" first. Most paths have none, and this is much cheaper than searching for "/proxy".
         guard head.path.utf8.contains(UInt8(ascii: "x")) else { return false }
         return head.path.contains("/proxy") && path(of: head)?.subresource == "proxy"
     }
@@ -196,8 +196,8 @@ extension APIServer {
             let name = header.name.lowercased()
             return name.hasPrefix("impersonate-") ? (name, header.value) : nil
         }
-        // A certificate that TLS refused is a wrong credential, not a missing one: an empty token is refused by every
-        // authenticator.
+        // Turns a client certificate that failed verification into an empty token, which every authenticator refuses.
+        // Otherwise the request would count as anonymous.
         var credentials = Credentials(
             certificate: certificate, bearerToken: isBad ? "" : token, impersonation: impersonation, now: now)
         credentials.path = path

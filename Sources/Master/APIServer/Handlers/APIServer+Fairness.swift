@@ -76,8 +76,8 @@ extension APIServer {
     /// The number of objects that one seat covers.
     private static let objectsPerSeat = 100
 
-    /// The seats of a request. Lists, and watches that begin with all objects, take more seats the more objects they
-    /// read, within limits.
+    /// Estimates the number of seats that a request needs. A list, or a watch that begins with the existing objects,
+    /// takes one seat per `objectsPerSeat` objects, up to `max`. Any other request takes one.
     private func width(_ exchange: Exchange, max: () -> Int) -> Int {
         let path = exchange.path
         guard ["list", "watch"].contains(path.verb), path.isResource, path.name.isEmpty else { return 1 }

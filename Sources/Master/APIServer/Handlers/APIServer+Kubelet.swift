@@ -1,4 +1,5 @@
-// The subresources log, exec, attach and portforward of pods: the API server finds the pod, its kubelet answers.
+// The pod subresources log, exec, attach and portforward. The API server looks up the pod and relays the request to its
+// kubelet.
 import API
 import KVCore
 import NIOCore
@@ -85,7 +86,8 @@ extension APIServer {
         try await join(exchange, subresource, dialer, endpoint, full)
     }
 
-    /// Kubelets support SPDY and the newer WebSocket subprotocols. The API server translates the older ones.
+    /// Connects the client's stream to the kubelet. SPDY and the WebSocket subprotocols that kubelets support pass
+    /// through unchanged; the API server translates the others.
     private func join(
         _ exchange: Exchange, _ subresource: String, _ dialer: KubeletDialer, _ endpoint: HTTPEndpoint, _ path: String
     ) async throws(StatusError) {

@@ -66,7 +66,8 @@ extension APIServer {
         }
     }
 
-    /// An unknown version of a known root gets a Status, an unknown group plain text.
+    /// Whether an unknown path is below `/api` or a known group. Such a path gets a Status as its 404; others get plain
+    /// text.
     private func isVersioned(_ path: String, _ discovery: Discovery) -> Bool {
         let parts = path.split(separator: "/").map(String.init)
         guard let root = parts.first else { return false }
@@ -139,7 +140,7 @@ extension APIServer {
         }
     }
 
-    /// The first form that the client names and the server has.
+    /// Serves the OpenAPI v2 document, in the first format of the Accept header that this server supports.
     private func respondOpenAPIv2(_ exchange: Exchange) {
         let openAPI = exchange.catalogue.openAPI
         let etag = "\"\(openAPI.hash)\""

@@ -8,8 +8,8 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Reads, and calls `done` on the connection's event loop: the replica's thread, where ReadIndex answers, must not
-    /// render lists.
+    /// Reads a view of the store, and calls `done` on the connection's event loop. A ReadIndex completes on the
+    /// replica's thread, which must not be kept busy with rendering.
     func read(
         _ exchange: Exchange, _ freshness: Freshness,
         _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void
@@ -41,7 +41,8 @@ extension APIServer {
         let found = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
         if let found, found.isEncrypted { return exchange.fail(Refusals.unreadable(found, read.view.opener)) }
         guard let found, let stored = StoredObject(found.value, revision: found.modRevision) else {
-            // An object that is missing locally may exist already, because this master may lag.
+            // This master may lag behind, so a missing object is looked up again with a linearizable read. That is
+            // skipped if the read was already linearizable, or if there is no leader to ask.
             guard let version = exchange.query("resourceVersion"), !version.isEmpty, !read.isStale else {
                 return exchange.fail(Status.notFound(resource.resource, path.name))
             }
@@ -148,7 +149,8 @@ extension APIServer {
         }
     }
 
-    /// The history that a token or an exact version needs is compacted.
+    /// Answers 410 Expired for a compacted revision. For a paginated list, the error carries a token that continues at
+    /// the current revision.
     private func refuseExpired(_ exchange: Exchange, _ query: ListQuery, _ error: StatusError) {
         guard let token = query.continueToken else { return exchange.fail(error) }
         let fresh = ContinueToken(revision: nil, after: token.after).encoded

@@ -10,8 +10,9 @@ import Objects
 
 /// Where a watch begins.
 enum WatchStart: Sendable {
-    /// All objects of this view, then the later changes.
+    /// The watch first sends all existing objects, read with this freshness, and then the later changes.
     case objects(Freshness)
+    /// The watch sends the changes after this revision; -1 stands for the current revision.
     case after(Revision)
 
     /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.

@@ -35,7 +35,7 @@ extension APIServer {
     func run(
         _ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void
     ) -> Task<Void, Never> {
-        // Nodes and elected leaders depend on timely renewals of their leases.
+        // Runs Lease writes on their own executor, because nodes and elected leaders depend on timely renewals.
         Task(executorPreference: exchange.path.resource == "leases" ? configuration.urgent : nil) {
             do throws(StatusError) { try await work() } catch { exchange.fail(error) }
         }
@@ -163,7 +163,7 @@ extension APIServer {
                 200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: outcome.warnings)
         }
         do throws(StatusError) { answer(exchange, call, try await objects.shown(outcome, call)) } catch {
-            // The deletion stands; only rendering the deleted object failed.
+            // The object is deleted and only its conversion failed, so this reports success with a warning.
             exchange.json(200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: [error.message])
         }
     }
@@ -179,7 +179,7 @@ extension APIServer {
         }
         let warnings = call.warnings
         if call.resource.custom?.traits.webhook != nil {
-            // The deletion is done: a webhook that fails now changes only the answer.
+            // The objects are already deleted, so a failing conversion webhook only turns the response into a Status.
             return await answerDeleted(exchange, call, found.result.objects, found.revision, warnings)
         }
         sendList(exchange, call.resource, found.result, found.revision, warnings: warnings)

@@ -24,7 +24,8 @@ extension APIServer {
         }
     }
 
-    /// Calls `answer` on the event loop, whoever the client is. The audit log gets the status of the answer.
+    /// Audits a request to a path that needs no authorization, and calls `answer` on the event loop. The request is
+    /// refused only if the audit log cannot record it.
     package func record(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ answer: @escaping @Sendable () -> Void
     ) {

@@ -36,7 +36,7 @@ struct HealthChecks: Sendable {
         // data key.
         let plugins = root == "healthz" ? plugins() : nil
         if let plugins { names.insert(plugins.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
-        // The failed checks with their reasons. Up to here only the KMS check can have failed.
+        // The failed checks with their reasons. At this point only the KMS check can have failed.
         let sick = plugins.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
         // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let only = segments.dropFirst().joined(separator: "/")

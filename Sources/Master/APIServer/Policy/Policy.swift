@@ -22,7 +22,7 @@ package struct PolicyConfiguration: Sendable {
     /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String]
     package var network: ServiceNetwork
-    /// Bearer tokens that stand for users (the development cluster's, tests').
+    /// Static bearer tokens and their users, for the development cluster and for tests.
     package var staticTokens: [String: UserInfo]
     var isAnonymousAllowed: Bool
     /// The paths that anonymous clients may request, if they are allowed at all; empty for every path.

@@ -9,7 +9,7 @@ struct ReviewSelectors {
     /// The field selector in the syntax of a query; empty if there is none.
     private(set) var field = ""
     private(set) var label = ""
-    /// The answer's sentence about parts that were left out.
+    /// Messages about the requirements that were dropped, for the review's `evaluationError`.
     private(set) var notes: [String] = []
 
     /// Reads the selectors from `spec.resourceAttributes`.
@@ -30,7 +30,7 @@ struct ReviewSelectors {
         if !areLabelsWhole { notes.append(Self.note("labelSelector", isPartial: !labels.isEmpty)) }
     }
 
-    /// The requirements, and whether none had to be left out.
+    /// Parses a selector's `requirements` or `rawSelector`. Returns the valid requirements, and whether all were valid.
     private static func read<Requirement>(
         _ selector: JSON?, parse: (String) throws(StatusError) -> [Requirement], convert: (JSON) -> Requirement?
     ) -> ([Requirement], Bool) {
@@ -85,7 +85,7 @@ extension ReviewSelectors {
         }
     }
 
-    /// A newer client may use operators that this master does not know.
+    /// Validates one requirement. Unknown operators are accepted, because a newer client may use them.
     private static func check(_ requirement: JSON, isLabel: Bool, at path: FieldPath, _ issues: inout Issues) {
         if isLabel {
             Selectors.checkRequirement(requirement, at: path, isOrdered: false, isOpen: true, &issues)

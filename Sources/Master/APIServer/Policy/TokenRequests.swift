@@ -1,5 +1,5 @@
-// `serviceaccounts/token`: issues a signed token for a TokenRequest. The account is the parent in the store; the object
-// to which the token is bound is looked up.
+// `serviceaccounts/token`: issues a signed token for a TokenRequest. The caller passes the ServiceAccount; the object
+// to which the token is bound (a Pod, Secret or Node) is looked up here.
 import API
 import Access
 import Objects

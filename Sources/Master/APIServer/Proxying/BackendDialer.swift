@@ -20,7 +20,8 @@ struct BackendRequest: Sendable {
 }
 
 struct BackendDialer: Sendable {
-    /// The time until the answer begins. Clients choose their own limit; this one ends forgotten requests.
+    /// How long to wait for the backend's response headers. Clients set their own timeouts; this one only ends
+    /// forgotten requests.
     static let answerTime = TimeAmount.hours(24)
     /// The limit on the connections to one server. Many clients may hold long responses of one pod.
     static let connectionsMax = 4096

@@ -14,11 +14,11 @@ package struct KubeletAccess: Sendable {
     package var isForeign: @Sendable (_ host: String, _ port: Int) -> Bool = { _, _ in false }
     package init(tls: ClientTLS) { self.tls = tls }
 
-    /// The kubelet versions that open tunnels only for administrators.
+    /// The old kubelet versions that open tunnels only for an administrator's certificate.
     private static let formerVersions: Set<String> = ["v1.33.0+tern.1", "v1.36.0+tern.1"]
 
-    /// The TLS settings for tunnels through the kubelet of `node`. Newer kubelets report their keys in an annotation,
-    /// which stays on a node that was downgraded.
+    /// The TLS settings for tunnels through the kubelet of `node`. An old kubelet is recognised by the lack of the keys
+    /// annotation. The version is checked too, because the annotation stays on a node that was downgraded.
     package func tunnelTLS(_ node: JSON) -> ClientTLS {
         let version = node["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
         let isFormer = node.annotations[NodeKeys.annotation] == nil || Self.formerVersions.contains(version)

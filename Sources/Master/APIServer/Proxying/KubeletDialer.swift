@@ -174,7 +174,7 @@ struct KubeletDialer: Sendable {
     }
 }
 
-/// Records that a connection was taken over before its answer ended.
+/// A flag that records whether the WebSocket upgrade has taken over the connection.
 private final class Taken: Sendable {
     private let flag = Atomic<Bool>(false)
     func note() { flag.store(true, ordering: .relaxed) }

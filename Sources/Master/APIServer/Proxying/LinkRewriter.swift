@@ -2,7 +2,7 @@
 // bytes stay unchanged. Each byte is read once, and at most one tag is kept in memory.
 
 package struct LinkRewriter {
-    /// A longer tag passes unchanged.
+    /// A tag above this size is passed through without rewriting.
     static let tagBytesMax = 32 << 10
 
     private enum State {
@@ -27,7 +27,7 @@ package struct LinkRewriter {
         return out
     }
 
-    /// The rest of a page that ends within a tag.
+    /// Returns the buffered bytes of a page that ends inside a tag.
     package mutating func finish() -> [UInt8] {
         defer { tag = [] }
         return tag

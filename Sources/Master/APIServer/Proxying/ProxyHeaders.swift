@@ -9,10 +9,11 @@ enum ProxyHeaders {
         "connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te", "trailer",
         "transfer-encoding", "upgrade"
     ]
-    /// The headers that are meant for the API server and are not forwarded: credentials, and an expectation that it has
-    /// already answered.
+    /// Request headers that are not copied: credentials for the API server, which may also be in a WebSocket
+    /// subprotocol, and `Expect`, which the API server has already answered.
     private static let ofThisServer: Set<String> = ["authorization", "expect", "sec-websocket-protocol"]
-    /// A proxied server must not set CORS rules for the address of the API.
+    /// The CORS headers, which are removed from responses: a proxied server must not set CORS rules for the API's
+    /// origin.
     private static let ofOrigin: Set<String> = [
         "access-control-allow-credentials", "access-control-allow-headers", "access-control-allow-methods",
         "access-control-allow-origin"

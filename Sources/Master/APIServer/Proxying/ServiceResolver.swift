@@ -1,5 +1,5 @@
-// Finds the server behind a Service for calls of masters: admission and conversion webhooks, aggregated APIs, proxy
-// subresources. Masters have no route to pods and connect through the kubelet of the endpoint's node.
+// Finds the server behind a Service when a master calls it: for admission and conversion webhooks, aggregated APIs and
+// proxy subresources. Masters have no route to pods, so they connect through the kubelet of the endpoint's node.
 import API
 import Admission
 import KVCore
@@ -111,7 +111,7 @@ enum EndpointChoice {
 }
 
 extension StoredObject {
-    /// Whether the text of the metadata contains a name. This is much cheaper than parsing it.
+    /// Whether the metadata's JSON text contains `name` anywhere. This prefilter is much cheaper than parsing.
     fileprivate func mentions(_ name: String) -> Bool {
         let needle = Array(name.utf8)
         return metadataBytes.withUnsafeBytes { text in

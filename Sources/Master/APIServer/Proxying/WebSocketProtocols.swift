@@ -22,7 +22,8 @@ struct WebSocketProtocols: Sendable {
                 offered.append(name)
             }
         }
-        // The answer must name a subprotocol, and the token must not be that one.
+        // Invalidates the token if it is the only subprotocol, because the response must select one and must not echo
+        // the token.
         if offered.isEmpty && token != nil { token = "" }
     }
 

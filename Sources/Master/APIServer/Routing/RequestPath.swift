@@ -19,10 +19,10 @@ package struct RequestPath: Sendable, Hashable {
     /// Whether the resource is below `namespaces/NAME/`: only namespaced resources are found there.
     package var isBelowNamespace = false
 
-    /// The path is decoded first and then divided at its slashes, as Kubernetes does: `%2F` divides too, and no segment
-    /// ever holds a slash. Nil when the text cannot be decoded or when a segment is `.` or `..`.
+    /// Parses a request target. As in Kubernetes, the path is percent-decoded before it is split, so `%2F` also
+    /// separates segments. Returns nil if the path cannot be decoded, or if a segment is `.` or `..`.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
-        // The text is divided by bytes: as characters, a slash and a following combining mark would be one.
+        // Splits bytes, not characters, because Swift treats a slash and a following combining mark as one character.
         let encoded = target.utf8.prefix { $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") }
         guard let decoded = percentDecoded(Array(encoded)) else { return nil }
         var segments = decoded.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).dropFirst()
@@ -45,7 +45,8 @@ package struct RequestPath: Sendable, Hashable {
         return subresource != "proxy" || first < segments.count - passed
     }
 
-    /// Takes `api/v1` or `apis/group/version` off; nil when no resource follows.
+    /// Parses the prefix `api/v1` or `apis/group/version`, and returns the remaining segments; nil if no resource
+    /// follows.
     private mutating func takeGroupVersion(_ segments: [String]) -> [String]? {
         let prefix = segments.first == "api" ? 2 : segments.first == "apis" ? 3 : 0
         guard prefix > 0, segments.count > prefix else { return nil }
@@ -77,7 +78,8 @@ package struct RequestPath: Sendable, Hashable {
         isBelowNamespace = true
     }
 
-    /// An unknown method has no verb: only administrators pass authorization with it, and no handler carries it out.
+    /// Maps an HTTP method to its RBAC verb. An unknown method gives "", which only a wildcard rule authorizes and no
+    /// handler serves.
     private static func verb(_ method: String, name: String, isWatch: Bool) -> String {
         switch method {
         case "POST": "create"

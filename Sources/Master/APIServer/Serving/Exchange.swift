@@ -29,7 +29,7 @@ struct Exchange: Sendable {
     var times: WriteTimes?
     /// The headers that say how API Priority and Fairness classified the request.
     var flowHeaders: [(String, String)] = []
-    /// The response is an error, and the request certainly had no effect.
+    /// Whether the response is an error after which the request certainly had no effect, so that a retry is safe.
     var isUnexecuted = false
 
     var schema: SchemaTable { catalogue.schema }
@@ -101,7 +101,7 @@ struct Exchange: Sendable {
             more: [("x-content-type-options", "nosniff")] + more)
     }
 
-    /// Answers with a tree that is no API object of a table (discovery, versions, ...).
+    /// Responds with any JSON value, such as a discovery document or a Status, in the negotiated encoding.
     func json(_ status: Int, _ tree: JSON, warnings: [String] = [], more: [(String, String)] = []) {
         if let audit, tree.kind == "Status" { audit.take(status: tree) }
         let (body, encoding) = renderer.bytes(
@@ -109,7 +109,7 @@ struct Exchange: Sendable {
         send(status, encoding.contentType, body, warnings: warnings, more: more)
     }
 
-    /// Answers with an object in the asked form.
+    /// Responds with an API object in the requested form: the object itself, a Table or only its metadata.
     func object(_ status: Int, _ object: JSON, _ resource: ResourceSchema, warnings: [String] = []) {
         do {
             let shaped = try renderer.shaped(object, resource, representation.form, rows: rows)
@@ -126,7 +126,7 @@ struct Exchange: Sendable {
             more.append(("retry-after", "\(seconds)"))
         }
         var refused = self
-        // A request with several writes may have completed the first ones.
+        // A request with several writes counts as executed once one of them is committed.
         refused.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
         refused.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
     }

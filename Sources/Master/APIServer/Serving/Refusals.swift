@@ -17,7 +17,7 @@ extension Refusals {
                 + "must be 'Metadata', 'Object', 'None', or empty")
     }
 
-    /// The error for a custom resource in protobuf, a form that they do not have.
+    /// The error for a request for a custom resource in protobuf. Custom resources have no protobuf encoding.
     static let noProtobuf = Status.notAcceptable(["application/json", "application/yaml"])
 
     static func checkNoProtobuf(_ exchange: Exchange) throws(StatusError) {
@@ -30,7 +30,7 @@ extension Refusals {
     static let noStrategicPatch = Status.unsupportedMediaType(
         [PatchType.json, .merge, .apply].map(\.rawValue))
 
-    /// The error for a watch in YAML, a form that watches do not have.
+    /// The error for a watch in YAML, which cannot be streamed.
     static func notStreamed() -> StatusError {
         Status.notAcceptable(["application/json", "application/vnd.kubernetes.protobuf"].map { "\($0);stream=watch" })
     }

@@ -24,7 +24,7 @@ struct Renderer: Sendable {
     let schema: SchemaTable
     let now: @Sendable () -> Double
 
-    /// The bytes of any tree; falls back to JSON where a kind has no protobuf.
+    /// Encodes any JSON value in the requested encoding. Falls back to JSON if the kind has no protobuf encoding.
     func bytes(_ tree: JSON, _ representation: Representation) -> (body: ByteBuffer, encoding: Encoding) {
         switch representation.encoding {
         case .json: return (json(tree, pretty: representation.isPretty), .json)
@@ -42,7 +42,7 @@ struct Renderer: Sendable {
         return ByteBuffer(bytes: bytes)
     }
 
-    /// One object as a tree in the asked form; throws 406 for a form that single objects do not have.
+    /// Converts one object to the requested form. Throws 406 if a list form was requested.
     func shaped(_ object: JSON, _ resource: ResourceSchema, _ form: Form, rows: RowObject) throws(StatusError) -> JSON {
         switch form {
         case .object: return object
@@ -196,7 +196,7 @@ struct Renderer: Sendable {
     }
 }
 
-/// JSON for people: two spaces a level.
+/// Pretty-prints JSON with an indentation of two spaces.
 enum PrettyJSON {
     static func write(_ value: JSON) -> [UInt8] {
         var out: [UInt8] = []

@@ -1,5 +1,5 @@
-// Makes the lease renewals of many nodes share their Raft rounds. A round costs all masters more than the renewal
-// itself, and a kubelet does not mind a short delay. A renewal that comes alone is not delayed.
+// Batches the Lease renewals of many nodes, so that they share Raft rounds. A round costs the masters more than the
+// renewal itself, and a short delay does a kubelet no harm. A renewal that arrives alone is not delayed.
 import NIOCore
 import Synchronization
 

@@ -8,7 +8,7 @@ final class RequestDurations: Sendable {
     private static let buckets = [
         0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60
     ]
-    /// Upstream's second family begins with the bucket of 0.05 s.
+    /// The number of leading buckets that the SLI histogram merges into one, because upstream's begins at 0.05 s.
     private static let joinedBuckets = 3
 
     /// For requests with the same labels: the change of each bucket's count when waiting time is subtracted, and the
@@ -51,7 +51,7 @@ final class RequestDurations: Sendable {
     private static func bucket(_ seconds: Double) -> Int? { buckets.firstIndex { seconds <= $0 } }
 
     private func compute(_ own: MetricFamily) {
-        // The order matters: a request is added to the histogram before its correction is recorded.
+        // Reads the corrections before the histogram, so that every correction's request is already in the histogram.
         let corrections = corrections.withLock { $0 }
         var sums: [[String]: (buckets: [Int64], seconds: Double, count: UInt64)] = [:]
         for (labels, series) in whole.histograms {

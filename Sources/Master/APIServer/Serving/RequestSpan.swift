@@ -25,7 +25,8 @@ struct RequestSpan: Sendable {
     func end(_ exchange: Exchange, status: Int) {
         let marks = exchange.times?.marks
         var context = own
-        // A pod's trace begins with its creation, so that its kubelet finds it by the uid.
+        // Makes the request that creates a pod the root of that pod's trace, which the kubelet can derive from the
+        // pod's UID.
         if caller == nil, let pod = marks?.pod, let first = tracer.context(ofPod: pod, annotation: nil) {
             context = first
         }

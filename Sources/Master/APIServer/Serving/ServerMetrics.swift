@@ -6,7 +6,7 @@ import NetHTTP
 import Objects
 import Synchronization
 
-/// Counts requests and times; bounds how many are in progress.
+/// The metric families of the API server.
 final class ServerMetrics: Sendable {
     let registry: MetricsRegistry
     let requests: MetricFamily
@@ -56,7 +56,7 @@ final class ServerMetrics: Sendable {
     }
 }
 
-/// Watches one request until its answer.
+/// Records the metrics, the span and the slow-request log line of one request.
 final class RequestObserver: Sendable {
     private let metrics: ServerMetrics
     private let slow: SlowRequests
@@ -102,7 +102,7 @@ final class RequestObserver: Sendable {
         waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
 
-    /// The client went away before it was answered.
+    /// Called when the response closes. If no response was sent by then, the request is left out of the metrics.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
     /// Records the start of a stream, which counts as in progress until the returned closure is called. `status` is the

@@ -28,6 +28,6 @@ final class EventLease: Sendable {
         }
     }
 
-    /// The store does not know the lease (any more).
+    /// Drops the shared lease, because it may have expired. The next Event gets a new one.
     func forget() { current.withLock { $0 = nil } }
 }

@@ -104,7 +104,7 @@ final class FeedEvent {
 }
 
 extension FeedEvent {
-    /// Takes a store event apart; nil when neither side is an object in our format.
+    /// Creates the event from a store event; nil if neither the old nor the new value is a valid stored object.
     convenience init?(_ event: KVEvent, resourcePrefixCount: Int, isNamespaced: Bool) {
         guard let (namespace, name) = ObjectKey.split(event.current.key, resourcePrefixCount, isNamespaced) else {
             return nil
@@ -120,7 +120,7 @@ extension FeedEvent {
     }
 }
 
-/// Namespace and name out of a key.
+/// Extracts the namespace and the name from a store key.
 enum ObjectKey {
     static func split(_ key: Key, _ prefixCount: Int, _ isNamespaced: Bool) -> (namespace: String, name: String)? {
         guard key.bytes.count > prefixCount else { return nil }

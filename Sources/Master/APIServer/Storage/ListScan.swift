@@ -10,14 +10,14 @@ struct ListScan {
     let view: KVView
     let resource: ResourceSchema
     let prefix: String
-    /// Whether a name identifies at most one key.
+    /// Whether a name identifies at most one key: true within one namespace, and for cluster-scoped kinds.
     private let isOnePlace: Bool
     var filter: ObjectFilter
-    /// Keys up to this one were in earlier pages.
+    /// The last key of the previous page, without `prefix`; empty for the first page.
     var after: [UInt8] = []
     /// The maximum number of objects; 0 for no limit.
     var limit = 0
-    /// A part ends once it has so much text; 0 = no limit.
+    /// A page ends once its objects have this many bytes of JSON; 0 for no limit.
     var bytesMax = 0
 
     init(_ view: KVView, _ resource: ResourceSchema, _ namespace: String?, _ filter: ObjectFilter) {
@@ -31,7 +31,7 @@ struct ListScan {
     private var allPrefixCount: Int { StoreKey.prefix(resource.resource).utf8.count }
 
     private var range: KeyRange {
-        // Other objects are skipped without being decrypted.
+        // Reads only the named object's key, so that other objects need not be decrypted.
         if isOnePlace, after.isEmpty, let name = filter.onlyName { return .only(Key(prefix + name)) }
         var range = KeyRange.prefix(Key(prefix))
         if !after.isEmpty { range.lower = Key(Array(prefix.utf8) + after + [0]) }

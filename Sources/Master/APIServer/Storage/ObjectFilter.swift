@@ -14,7 +14,7 @@ struct ObjectFilter: Sendable {
     /// node.
     private var needsTree: Bool
     private let resource: ResourceSchema
-    /// Each mark is searched for in all bytes of an object, so their number is limited.
+    /// The maximum number of marks. It is small, because each mark costs a search through the whole object.
     private static let marksMax = 4
     /// Substrings that occur in the stored bytes of every matching object: a cheap prefilter.
     private var marks: [StoredMark]

@@ -13,7 +13,7 @@ struct PodWrite: Sendable {
     enum Action: String, Sendable { case create, bind }
     var action: Action
     var user: String
-    /// The client as the owner of the pod's fields: `kubectl-run`.
+    /// The write's field manager, such as `kubectl-run`.
     var manager: String
     /// The ID of the request; nil for a write by one of this master's control loops.
     var request: String?
@@ -48,7 +48,7 @@ package final class PodJournal: Sendable {
 
     init(tracer: Tracer? = nil) { self.tracer = tracer }
 
-    /// A pod was created or bound by `call`.
+    /// Records that `call` has created or bound the pod.
     func note(_ action: PodWrite.Action, _ pod: JSON, _ call: WriteCall) {
         let times = call.consultation.times
         let write = PodWrite(

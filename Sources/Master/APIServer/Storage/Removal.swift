@@ -55,11 +55,11 @@ package struct Removal: Sendable, Hashable {
 
 /// The effect of the deletion on the object.
 package enum RemovalDecision: Sendable {
-    /// Gone at once; the object as it was last.
+    /// The object is removed at once. The value is its last state.
     case remove(JSON)
-    /// Stays, marked as being deleted.
+    /// The object stays in the store with a `deletionTimestamp`.
     case keep(JSON)
-    /// Already being deleted as asked.
+    /// The object is already marked for deletion, and the request changes nothing.
     case unchanged(JSON)
 }
 
@@ -100,7 +100,7 @@ extension Removal {
         let held = !Self.isFree(object)
         if stored.isBeingDeleted { return again(stored, object, grace: grace, held: held, now: now) }
         if grace == 0 && !held {
-            // A pod's last state says that it was deleted, and with which grace.
+            // Marks a pod anyway, so that the response shows its deletion time and a grace period of 0.
             if object.kind == "Pod" { Self.mark(&object, grace: 0, now: now) }
             return .remove(object)
         }
@@ -108,6 +108,8 @@ extension Removal {
         return .keep(object)
     }
 
+    /// Decides on a repeated deletion of an object that is already marked. The request can shorten the grace period but
+    /// not extend it. `held` says that finalizers remain.
     private func again(_ stored: JSON, _ given: JSON, grace: Int, held: Bool, now: Double) -> RemovalDecision {
         var object = given
         let pending = Int(stored["metadata", "deletionGracePeriodSeconds"]?.int ?? 0)
@@ -138,7 +140,7 @@ extension Removal {
         }
     }
 
-    /// A Namespace has no grace: its own finalizers hold it.
+    /// Whether the object is a Namespace. A Namespace has no grace period; only its finalizers delay its removal.
     private static func isNamespace(_ object: JSON) -> Bool { object.kind == "Namespace" && object.apiVersion == "v1" }
 
     /// The finalizers that follow from the propagation policy.

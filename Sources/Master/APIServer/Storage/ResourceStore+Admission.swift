@@ -13,7 +13,7 @@ extension ResourceStore {
     ) -> WriteAdmission {
         let reader = reader(view)
         let attributes = call.attributes
-        // An action on a pod has passed admission as the object that the client posted.
+        // Skips webhooks and policies for a binding or eviction, because they have already seen the posted object.
         let isPosted = call.subresource == "binding" || attributes.subresource == "eviction"
         let isInNamespace = !attributes.namespace.isEmpty || attributes.resource == "namespaces"
         let shape = RequestShape(
@@ -92,7 +92,8 @@ extension ResourceStore {
         }
     }
 
-    /// Asks webhooks and notes their answers. Returns the time that it took.
+    /// Calls the webhooks and records their responses in `consultation`. `asked` is the time that earlier calls for
+    /// this write took. Returns the duration of these calls.
     func ask(
         _ questions: [WebhookQuestion], _ consultation: Consultation, _ view: KVView, after asked: Duration
     ) async throws(StatusError) -> Duration {

@@ -12,7 +12,8 @@ struct Application: Sendable {
 }
 
 extension ResourceStore {
-    /// Writes of this manager are the first step of a migration to server-side apply.
+    /// The field manager of client-side `kubectl apply`. Its writes are tracked, to allow a later switch to server-side
+    /// apply.
     static let clientSideApply = "kubectl-client-side-apply"
 
     /// Merges a configuration into the object, which is created when it is absent.

@@ -106,7 +106,7 @@ extension ResourceStore {
             unconverted: unconverted(outcome.object, call))
     }
 
-    /// The namespace must be the one that admission saw: not deleted, not terminating since.
+    /// Returns a guard that fails if the Namespace has changed since admission saw it, for example by being deleted.
     private func namespaceGuard(_ call: WriteCall, _ view: KVView) -> [Compare] {
         guard let namespace = call.namespace else { return [] }
         let key = StoreKey.object(.namespaces, namespace: nil, name: namespace)

@@ -14,7 +14,8 @@ extension ResourceStore {
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: now())
         guard policy.admission.awaited(write, reader: reader()) != nil else { return }
-        // This master may not have the namespace yet. Without a leader the create itself fails.
+        // Catches up first, because this master may not have the namespace yet. If that fails, the create reports the
+        // error.
         do { try await store.barrier() } catch { return }
         let view = store.view()
         guard let key = policy.admission.awaited(write, reader: reader(view)),

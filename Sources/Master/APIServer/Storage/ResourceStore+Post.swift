@@ -61,8 +61,8 @@ extension ResourceStore {
         return WriteOutcome(object: Status.created(), isCreated: true)
     }
 
-    /// A delete that the pod's disruption budget allows. The same transaction writes the reason into the pod's
-    /// conditions.
+    /// Evicts a pod: deletes it if its PodDisruptionBudget allows that. The same transaction records the reason in the
+    /// pod's conditions.
     private func evict(_ call: WriteCall, _ eviction: JSON) async throws(StatusError) -> WriteOutcome {
         if !eviction.name.isEmpty && eviction.name != call.name {
             throw Status.badRequest("name in URL does not match name in Eviction object")

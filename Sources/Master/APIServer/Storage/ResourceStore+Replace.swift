@@ -88,7 +88,8 @@ extension ResourceStore {
         }
     }
 
-    /// A patched object that does not decode is 422, not 400, since the request's own body was well-formed.
+    /// Decodes a patched object. A failure is reported as 422 instead of 400, because the request's own body was
+    /// well-formed.
     static func decodePatched(
         _ patched: JSON, _ kind: GroupVersionKind, _ decoder: BodyDecoder
     )
@@ -110,7 +111,7 @@ extension ResourceStore {
         return sorted
     }
 
-    /// The new object of an update must have its name.
+    /// Throws unless the object has the name and namespace of the request's URL.
     private static func checkNamed(_ object: JSON, _ call: WriteCall) throws(StatusError) {
         try checkName(object, call)
         if object.name.isEmpty {

@@ -54,8 +54,8 @@ extension ResourceStore {
             isDryRun: call.isDryRun, now: call.consultation.now(now))
         write.fieldManager = call.fieldManager
         write.warnings = call.warnings + doubled
-        // A binding or an eviction changes fields that no client may change: the server itself makes the new object
-        // from the stored one.
+        // A binding or an eviction skips the kind's update rules. The server itself builds the new object, and changes
+        // fields that no client may change.
         let isOurs = ["binding", "eviction"].contains(call.subresource)
         if !isOurs { behavior.prepareForUpdate(&write, subresource: call.subresource) }
         var admission = admission(call, .update, view)
@@ -111,8 +111,10 @@ extension ResourceStore {
     }
 }
 
-/// The pure rules.
+/// Update rules that do not access the store.
 extension ResourceStore {
+    /// Enforces optimistic concurrency: throws if the new object's UID or resourceVersion differs from the stored
+    /// object's, or if the kind requires a resourceVersion and none is given.
     private func checkLock(_ call: WriteCall, old: JSON, _ new: JSON, _ behavior: any KindBehavior) throws(StatusError)
     {
         let uid = new.uid

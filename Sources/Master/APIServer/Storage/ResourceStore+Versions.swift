@@ -6,11 +6,11 @@ import Access
 import KVCore
 import Objects
 
-/// A new object that does not have the stored version of its kind yet.
+/// A new object that a webhook must still convert to the storage version.
 struct UnconvertedObject: Sendable {
     var object: JSON
     var call: WriteCall
-    /// The stored value, and the answer if the converted object equals it.
+    /// The currently stored value, and the outcome to return without a write if the converted object equals that value.
     var unchanged: (value: [UInt8], outcome: WriteOutcome)?
 }
 
@@ -43,7 +43,7 @@ extension ResourceStore {
     static let needsConversion = Status.serviceUnavailable(
         "the object changed while it was converted to another version; please try again", retryAfterSeconds: 1)
 
-    /// The call with the version in which its object is stored.
+    /// Returns the call, changed to the API version in which its object is stored. This avoids a conversion webhook.
     func inStoredVersion(_ call: WriteCall, _ view: KVView) -> WriteCall {
         guard isConverted(call), let kv = view.get(call.key) else { return call }
         var same = call

@@ -15,8 +15,8 @@ import Raft
 package struct ResourceStore: Sendable {
     static let attemptsMax = 24
 
-    /// A write that is older than this is not retried after a conflict. It may have been delayed by a leader change,
-    /// and its client may since have written through another master; the old write must not overwrite that.
+    /// A write is retried after a conflict only within this time from its start. An older write may have been delayed
+    /// by a leader change while its client wrote again through another master, and must not overwrite that newer write.
     let replansWithin: Duration
     /// The time limit for all webhooks of one write.
     let webhookTimeMax: Duration
@@ -82,8 +82,8 @@ package struct ResourceStore: Sendable {
         return policy.kinds.behavior(call.resource.resource)
     }
 
-    /// Returns the call and the object of a custom resource, adapted to its CRD as stored in `view`. The CRD may have
-    /// changed since the request was decoded.
+    /// Adapts a custom resource and its call to the CRD as stored in `view`, because the CRD may have changed since the
+    /// request was decoded. Returns built-in kinds unchanged.
     func defined(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
         guard let custom = call.resource.custom else { return (call, object) }
         let stored = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
@@ -109,7 +109,7 @@ package struct WriteCall: Sendable {
     /// Whether the write was started together with others, so that they share a Raft round.
     var isGathered = false
     var fieldManager = ""
-    /// The subresource that is recorded with owners of fields, when it differs from `subresource`.
+    /// The subresource to record in `managedFields`, if it differs from `subresource`.
     var fieldSubresource: String?
     /// The object's `managedFields`, if an apply has computed them.
     var managed: ManagedFields?
@@ -242,7 +242,7 @@ extension ResourceStore {
             try await prepare(call, view)
             do {
                 return try await policy.access.consulted(by: consultation.access) { () throws(StatusError) in
-                    // A plan that is repeated with more answers may need other webhooks.
+                    // Discards the webhook calls of the previous attempt, because this attempt may need different ones.
                     _ = consultation.takeOpen()
                     return try plan(view)
                 }
@@ -271,7 +271,7 @@ extension WriteOutcome {
         return outcome
     }
 
-    /// Reserves the position of resourceVersion in the metadata, for `stamped`.
+    /// Builds an outcome whose object has an empty resourceVersion in the right position, for `stamped` to fill in.
     static func of(_ object: JSON, _ kind: GroupVersionKind, _ warnings: [String]) -> WriteOutcome {
         var object = object
         object["metadata", "resourceVersion"] = ""

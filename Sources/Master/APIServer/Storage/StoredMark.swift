@@ -6,13 +6,12 @@ import Objects
 
 /// A substring that occurs in every matching object.
 struct StoredMark: Sendable {
-    /// The maximum length of a mark. Longer strings, which no label or name has, are searched for by reading the
-    /// objects.
+    /// The maximum length of a mark. A longer string gets no mark, and is checked by parsing the objects.
     private static let bytesMax = 1000
     private let text: [UInt8]
     /// The shift table of Horspool's search, indexed by the byte under the end of the pattern.
     private let steps: [UInt16]
-    /// The text is one of the objects' `StoredTerms`.
+    /// Whether the text is one of the `StoredTerms`, which the objects' Bloom filters cover.
     private let isTerm: Bool
 
     private init?(_ text: String, made parts: [String], isTerm: Bool = false) {
@@ -60,7 +59,7 @@ struct StoredMark: Sendable {
 
     func add(to signature: inout Signature) { if isTerm { signature.insert(text) } }
 
-    /// Whether JSON always writes this byte unescaped. It may escape any other.
+    /// Whether this byte is certain to appear unescaped in the stored JSON.
     private static func isWrittenAsItIs(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): true

@@ -5,6 +5,7 @@ import Objects
 import Synchronization
 
 final class BacklogShare: Sendable {
+    /// The result of `take`: the existing charge suffices, the charge was raised, or the account's budget is used up.
     enum Outcome { case enough, more, tooMuch }
 
     static let stepBytes = 256 << 10

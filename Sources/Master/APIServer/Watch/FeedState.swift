@@ -48,7 +48,8 @@ final class Watcher {
         return pass(event)
     }
 
-    /// The event as the watcher's filter sees it.
+    /// Applies the watcher's filter to the event and delivers it if it matches. Returns false if the sink accepts no
+    /// more.
     func pass(_ event: FeedEvent) -> Bool {
         guard let (type, object) = event.seen(subscription.filter) else { return true }
         return sink.deliver(type, object, event)
@@ -57,8 +58,9 @@ final class Watcher {
 
 /// The watchers and recent events of one resource.
 final class ResourceHub {
-    /// The number of events that a hub retains. Older events are replayed from the store, for each watcher separately.
-    /// So it grows with the watchers: when a master dies, all its kubelets resume from their last bookmarks at once.
+    /// The number of events that a hub retains. Older events must be replayed from the store for each watcher
+    /// separately. The number grows with the watchers, because all kubelets of a failed master resume from their last
+    /// bookmarks at once.
     private var eventsMax: Int { min(max(128, 16 * watchers.all.count), 65_536) }
     /// The size limit of the retained events' objects.
     private var bytesMax: Int { max(2 << 20, eventsMax * 2048) }
@@ -87,7 +89,8 @@ final class ResourceHub {
         floor = revision
     }
 
-    /// Sends a watcher the retained events that it has not seen, and then adds it, unless it takes no more.
+    /// Sends a watcher the retained events that it has not seen, and then adds it. A watcher whose sink closes is not
+    /// added.
     func add(_ id: WatcherID, _ watcher: Watcher) {
         let node = watcher.subscription.filter.onlyNode
         for event in events(after: watcher.seen) {
@@ -152,7 +155,7 @@ struct FeedState {
     var requestedBookmark: Revision?
     /// Follows the store; nil before the feed starts and after it ends.
     var follower: StoreFollower?
-    /// Whether the events since the last revision are known.
+    /// Whether the feed is receiving the store's changes without a gap.
     var isFollowing = false
     var ticker: RepeatedTask?
     private(set) var hubs: [String: ResourceHub] = [:]
@@ -177,7 +180,7 @@ struct FeedState {
         return Array(known.values)
     }
 
-    /// A new hub has all events from now on.
+    /// Creates a hub whose history begins at the current revision.
     private func newHub(_ schema: ResourceSchema) -> ResourceHub {
         let hub = ResourceHub(schema)
         hub.reset(at: revision)

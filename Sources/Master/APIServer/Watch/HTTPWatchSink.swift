@@ -45,7 +45,7 @@ final class HTTPWatchSink: WatchSink {
             status: 200, headers: exchange.headers(isProtobuf ? WatchFrame.contentType : "application/json"))
     }
 
-    /// The objects that exist at the start, as ADDED, as fast as the client takes them; then calls `done`. On the
+    /// Sends the existing objects as ADDED events, as fast as the client reads them, and then calls `done`. Runs on the
     /// connection's event loop.
     func sendInitial(_ objects: ArraySlice<FeedObject>, then done: @escaping @Sendable () -> Void) {
         let response = exchange.response
@@ -61,7 +61,7 @@ final class HTTPWatchSink: WatchSink {
         }
     }
 
-    /// Whether this Table event is the first, which names the columns.
+    /// Returns true for the first event of a Table watch, which must include the column definitions; false afterwards.
     private func takesColumns() -> Bool {
         guard case .table = exchange.representation.form else { return false }
         return !sentColumns.exchange(true, ordering: .relaxed)
@@ -91,7 +91,7 @@ final class HTTPWatchSink: WatchSink {
         case .tooMuch: return false
         case .more:
             response.onWritable { [backlog] in backlog.give() }
-            // The response may have ended in between.
+            // Releases the charge if the response ended meanwhile, since no later callback would release it.
             if response.isFinished { backlog.give() }
             return true
         }
@@ -176,7 +176,7 @@ final class HTTPWatchSink: WatchSink {
         exchange.response.end()
     }
 
-    /// The client went away, or the stream is over.
+    /// Marks the watch as ended and calls `onEnd`, once.
     func end() {
         if !isEnded.exchange(true, ordering: .relaxed) { onEnd() }
     }

@@ -69,7 +69,8 @@ final class WatchConversion {
         }
     }
 
-    /// The objects of an event that its watcher will look at.
+    /// The objects of an event that need conversion. The previous object is needed only for a deletion, or if the
+    /// filter depends on content.
     private func objects(_ event: FeedEvent) -> [FeedObject] {
         if filter.judgesContent { return [event.current, event.previous].compactMap { $0 } }
         return [event.current ?? event.previous].compactMap { $0 }

@@ -1,7 +1,7 @@
 // All watches of one API server: one subscription to the store's changes below `/registry/`, fanned out to the watchers
 // of each resource. One event loop owns everything here, so an event and a joining watcher never race; the replica's
-// thread only hands batches over. It never waits for a watcher: a slow one is ended and comes back from its last
-// resourceVersion.
+// thread only hands over batches. The feed never waits for a watcher: a slow watch is ended, and its client resumes
+// from its last resourceVersion.
 import API
 import Access
 import KVCore
@@ -32,7 +32,7 @@ struct WatchSubscription: Sendable {
     var timeoutSeconds: Int?
     /// Converts objects that are stored in another version. If nil, they are shown as they are.
     var converting: ResourceStore?
-    /// One of the master's own loops watches: it gets bookmarks on request.
+    /// Whether the watcher is one of this master's own control loops. These also get bookmarks on request.
     var isInProcess = false
 }
 
@@ -58,7 +58,7 @@ final class WatchFeed: Sendable {
     /// Begins to follow the store.
     func start() {
         let follower = StoreFollower(store, prefix: "/registry/", on: eventLoop) { news in
-            // It begins on the event loop.
+            // `.began` already arrives on the event loop; other news comes from the replica's thread.
             if case .began = news { return self.take(news) }
             self.eventLoop.execute { self.take(news) }
         }
@@ -129,7 +129,8 @@ final class WatchFeed: Sendable {
         let hub = found
         let event = store.opened(stored)
         if event.isEncrypted {
-            // Watchers must not silently miss this event, so all watches end with an error and clients list again.
+            // The event cannot be decrypted, and must not be skipped silently. So all watches of the resource end. A
+            // client that resumes from before the event gets an error in `takeOwn`.
             hub.reset(at: event.current.modRevision)
             return end(hub.removeWatchers())
         }
@@ -153,7 +154,7 @@ final class WatchFeed: Sendable {
 
 /// Joining and leaving.
 extension WatchFeed {
-    /// Adds a watcher; the returned id ends it.
+    /// Adds a watcher, and returns the ID to pass to `leave`.
     func join(_ subscription: WatchSubscription, _ sink: any WatchSink) -> WatcherID {
         let id = WatcherID.next()
         eventLoop.execute { self.admit(id, subscription, sink) }
@@ -198,7 +199,8 @@ extension WatchFeed {
         }
     }
 
-    /// The watch begins before the remembered events: the store feeds this one watcher, until it has reached them.
+    /// Serves a watch that begins before the hub's retained events. The watcher gets its own subscription to the store
+    /// until it has reached those events.
     private func catchUp(_ id: WatcherID, _ watcher: Watcher, _ hub: ResourceHub) {
         hub.ownFeeds[id] = watcher
         let resource = hub.resource
@@ -236,7 +238,8 @@ extension WatchFeed {
             watcher.sink.finish()
             endOwn(id, hub)
         }
-        // A feed of its own reads every change of the resource once more, so the watcher leaves it as soon as it can.
+        // Moves the watcher to the shared hub as soon as it has caught up, because its own subscription duplicates the
+        // work.
         guard hub.ownFeeds[id] != nil, watcher.seen >= hub.floor else { return }
         endOwn(id, hub)
         watcher.ownFeed = nil

@@ -12,7 +12,7 @@ package enum WatchFrame {
         representation.encoding == .protobuf && representation.form == .object && schema.hasProtobuf(resource.kind)
     }
 
-    /// An object that does not fit its definition becomes an error event.
+    /// Encodes an event as a frame. An object that does not match its schema becomes an ERROR event instead.
     package static func bytes(_ type: String, _ object: JSON, _ schema: SchemaTable) -> ByteBuffer {
         do { return frame(type, try schema.encodeProtobuf(object)) } catch {
             return frame("ERROR", encoded(Status.internalError(error.message).status, schema))

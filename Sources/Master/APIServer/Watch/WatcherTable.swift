@@ -35,7 +35,7 @@ struct WatcherTable {
         return watcher
     }
 
-    /// Hands a change to each watcher that may want it; returns those that take no more.
+    /// Delivers a change to each watcher that may want it. Returns the watchers whose sinks accept no more.
     func publish(_ change: FeedEvent) -> [WatcherID] {
         guard let object = change.current ?? change.previous else { return [] }
         var gone: [WatcherID] = []
