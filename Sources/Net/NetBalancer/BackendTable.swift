@@ -57,11 +57,11 @@ package struct BackendTable: Sendable {
         var successes = 0
         var failures = 0
         var connections = 0
-        /// Recently closed connections. They count too, or a backend that fails fast would look like the least loaded
-        /// one.
+        /// The number of recently closed connections. They count as load too; otherwise a backend that fails fast would
+        /// look like the least loaded.
         var ended = 0
         var isCutOff = false
-        /// Whether the backend has lost its connections since it failed.
+        /// Whether the balancer has closed this backend's connections since the backend failed.
         var isAbandoned = false
         /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
         var probesSinceRefusal: Int?
@@ -85,13 +85,13 @@ package struct BackendTable: Sendable {
     package func state(of backend: Backend) -> BackendState? { rows[backend]?.state }
     package func connections(to backend: Backend) -> Int { rows[backend]?.connections ?? 0 }
 
-    /// A backend failed its last probe, and one more decides: that should come soon.
+    /// Whether a backend that is not marked as failed has failed its last probe. The next probe should then come soon.
     package var isInDoubt: Bool { rows.values.contains { $0.state != .failed && $0.failures > 0 } }
 
-    /// Every backend is active and can do its work.
+    /// Whether every backend is active and none is cut off.
     package var isSettled: Bool { rows.values.allSatisfy { $0.state == .active && !$0.isCutOff } }
 
-    /// The backends that said at their last answer that they are cut off.
+    /// The backends whose last response said that they are cut off from their leader.
     package var cutOff: [Backend] { backends.filter { rows[$0]?.isCutOff == true } }
 
     /// Replaces the list; known backends keep their state. Returns those that are gone.
@@ -103,8 +103,8 @@ package struct BackendTable: Sendable {
         return gone
     }
 
-    /// The order in which to try: active ones by number of connections and in turn, then those in doubt or recovering,
-    /// then those that are cut off, then failed ones by number of failures.
+    /// Returns the backends in the order in which to try them. Active backends come first, the least loaded first, with
+    /// ties broken round-robin. Doubtful and recovering backends follow, then those that are cut off, then failed ones.
     package mutating func order() -> [Backend] {
         turn &+= 1
         let sorted = backends
@@ -142,13 +142,12 @@ package struct BackendTable: Sendable {
         return isFirst
     }
 
-    /// The backend did not answer a connection in time: the next probe decides.
+    /// Records a failed connection attempt other than a refusal. The next probe decides whether the backend has failed.
     package mutating func doubted(_ backend: Backend) {
         if rows[backend]?.failures == 0 { rows[backend]?.failures = 1 }
     }
 
-    /// The answers to probes that were all sent at the same time. Returns the backends whose connections are to be
-    /// closed.
+    /// Records the results of one round of probes. Returns the backends whose connections must be closed.
     package mutating func probed(_ answers: [Backend: BackendHealth]) -> [Backend] {
         for (backend, health) in answers {
             // The count of closed connections is halved each round, and reset for a backend that has recovered.
@@ -177,7 +176,8 @@ package struct BackendTable: Sendable {
         rows[backend]?.isAbandoned = false
     }
 
-    /// The failed backends, each once per failure, and only while another one is healthy.
+    /// Returns the failed backends whose connections must be closed now. Each is returned once per failure, and only
+    /// while another backend is healthy.
     private mutating func abandoned() -> [Backend] {
         guard rows.values.contains(where: \.isFine) else { return [] }
         let list = rows.filter { $0.value.state == .failed && !$0.value.isAbandoned && !$0.value.isLeaving }.keys

@@ -7,7 +7,7 @@ import NIOPosix
 import Synchronization
 
 extension Balancer {
-    /// Begins the rounds; more calls change nothing.
+    /// Starts the first round of probes. Later calls do nothing.
     func startProbing() {
         let isFirst = state.withLock { state in
             if case .none = state.round { return !state.isStopped }
@@ -16,7 +16,7 @@ extension Balancer {
         if isFirst { startRound() }
     }
 
-    /// A client sent bytes to a backend that owed no answer: checks again after `silenceMax`.
+    /// Schedules a check for silent backends after `silenceMax`. Called when a client starts to wait for a response.
     func watchSilence() {
         state.withLock { state in
             guard !state.isWatching, !state.isStopped, probe != nil else { return }
@@ -27,6 +27,7 @@ extension Balancer {
 
     private func checkSilence() {
         let bound = NIODeadline.now() - configuration.silenceMax
+        // True if a client has waited too long, false if no client waits, and nil if clients wait but not yet too long.
         let isSuspicious = state.withLock { state in
             let owed = state.connections.values.compactMap(\.silence.owedSince)
             state.isWatching = false
@@ -36,7 +37,7 @@ extension Balancer {
         if isSuspicious != false { watchSilence() }
     }
 
-    /// Probes now, unless a round is in progress. `due`: when this round should have begun.
+    /// Starts a round of probes unless one is in progress. `due` is the time for which the round was scheduled.
     func startRound(due: NIODeadline? = nil) {
         let round: (backends: [Backend], limit: TimeAmount)? = state.withLock { state in
             guard !state.isStopped else { return nil }
@@ -84,7 +85,8 @@ extension Balancer {
             let due = NIODeadline.now() + pause
             state.round = .waiting(listenGroup.next().scheduleTask(deadline: due) { [self] in startRound(due: due) })
             let cutOff = state.table.cutOff
-            // All masters report this when there is no leader: an election is running, or the majority is lost.
+            // Reports newly cut-off backends only if another backend is healthy. During an election, or without a
+            // majority, all masters say that they are cut off.
             return (failed, answers.values.contains(.healthy) ? cutOff.filter { !before.contains($0) } : [])
         }
         note(cutOff: cutOff)
@@ -104,7 +106,7 @@ extension Balancer {
         }
     }
 
-    /// Whether the machine answers, and nothing listens there: the server stops or has ended.
+    /// Whether the backend's machine refuses a TCP connection, which means that the server is stopping or has ended.
     private func refuses(_ backend: Backend) async -> Bool {
         do {
             try await connect(backend, within: Self.refusalTimeout)

@@ -16,23 +16,23 @@ package struct BalancerConfiguration: Sendable {
     package var probeInterval: TimeAmount = .milliseconds(300)
     /// A backend that owes a client an answer for this long is probed at once.
     package var silenceMax: TimeAmount = .milliseconds(200)
-    /// An answer that takes longer is a failed probe, unless all backends are slow: see `ProbePatience`.
+    /// The probe timeout. It is raised while all backends are slow: see `ProbePatience`.
     package var probeTimeout: TimeAmount = .milliseconds(300)
-    /// An answer that takes longer is a failed probe, however slow all backends are.
+    /// The upper limit of the raised probe timeout.
     package var probeTimeoutMax: TimeAmount = .seconds(3)
     /// Failed probes in a row after which a backend counts as failed.
     package var probeFailuresMax = 2
     /// The limit on the connections from this machine.
     package var connectionsMax = 10_000
-    /// The limit on the connections from all other hosts and from pods; a single one gets half. It must stay below a
-    /// backend's limit for one host, or this machine's own clients are refused there.
+    /// The limit on the connections from all other hosts and pods together; a single host gets at most half. It must
+    /// stay below a backend's per-host limit, because otherwise the backend could refuse this machine's own clients.
     package var outsideConnectionsMax = 4000
 
     package init() {}
 }
 
 package final class Balancer: Sendable {
-    /// Asks a backend for its health within the given time; counts beside the success of connections.
+    /// Checks a backend's health within the given time. Without a probe, the balancer only tries a TCP connection.
     package typealias Probe = @Sendable (Backend, TimeAmount) async -> BackendHealth
 
     /// The state of the rounds of probes.
@@ -87,10 +87,11 @@ package final class Balancer: Sendable {
                     shortest: configuration.probeTimeout, longest: configuration.probeTimeoutMax)))
     }
 
-    /// Listens on one more address; returns the bound port. `socket`: listens there already, and belongs to the
-    /// balancer from now on.
+    /// Listens on one more address, and returns the bound port. If `socket` is given, the balancer takes over that
+    /// already bound socket instead.
     package func listen(host: String, port: Int, socket: CInt? = nil) async throws -> Int {
-        // On the loop's thread, since a socket belongs to the network namespace of the thread that makes it.
+        // Binds on the event loop's thread, because a socket belongs to the network namespace of the thread that
+        // creates it.
         let channel = try await listenGroup.next().flatSubmit { [self] in
             let bootstrap = ServerBootstrap(group: listenGroup)
                 .serverChannelOption(.backlog, value: 1024)
@@ -133,8 +134,9 @@ package final class Balancer: Sendable {
 
     // MARK: - Connections
 
-    /// Completes when the client is joined to a backend. NIO does not watch the socket before: it reads all bytes of a
-    /// client that has half-closed, whatever `autoRead` says, and they would be lost.
+    /// Returns a future that completes once the client is joined to a backend. Until then NIO does not poll the socket.
+    /// That is necessary because NIO reads all bytes of a half-closed client despite `autoRead`, and they would be
+    /// lost.
     private func accept(_ client: any Channel) -> EventLoopFuture<Void> {
         let isAdmitted = places.admit(client) { [logger] host in
             logger.warning("connection refused: its host has too many", metadata: ["host": "\(host)"])
@@ -144,7 +146,7 @@ package final class Balancer: Sendable {
         return joined.futureResult
     }
 
-    /// A failure closes the client.
+    /// Tries the backends in `rest` in order. If none accepts, fails `joined`, which closes the client's connection.
     private func attempt(_ client: any Channel, _ rest: ArraySlice<Backend>, _ joined: EventLoopPromise<Void>) {
         guard let backend = rest.first else { return joined.fail(ChannelError.ioOnClosedChannel) }
         let loop = connectGroup.next()
@@ -193,7 +195,7 @@ package final class Balancer: Sendable {
 
     private func noteFailure(_ backend: Backend, _ error: any Error) {
         if Self.isRefusal(error) {
-            // Clients ask many times a second while no master runs.
+            // Logs only the first refusal, because clients retry many times a second while no master runs.
             guard state.withLock({ $0.table.refused(backend) }) else { return }
             logger.info("backend takes no connections", metadata: ["backend": "\(backend)"])
         } else {
@@ -272,7 +274,7 @@ private final class SpliceHandler: ChannelInboundHandler, Sendable {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// The channel is closed; one that never became active gets no `channelInactive`.
+    /// Closes the partner here and not in `channelInactive`, which a channel that never became active does not get.
     func handlerRemoved(context: ChannelHandlerContext) { partner.close(promise: nil) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }

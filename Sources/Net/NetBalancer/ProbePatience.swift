@@ -22,18 +22,18 @@ package struct ProbePatience: Sendable {
 
     /// The limit for the next probes.
     package var limit: TimeAmount {
-        // The worst delay alone says nothing: this process may have been stopped for a moment.
+        // Uses the second worst delay, because the worst may come from a single pause of this process.
         let delay = delays.sorted().dropLast().last ?? .zero
         return min(max(((Self.middle(rounds) ?? .zero) + delay) * Self.factor, shortest), longest)
     }
 
-    /// A round began so long after its time.
+    /// Records how late a round of probes began.
     package mutating func note(delay: TimeAmount) {
         if delays.count == Self.roundsMax { delays.removeFirst() }
         delays.append(min(max(delay, .zero), longest))
     }
 
-    /// The times of the probes that succeeded in one round.
+    /// Records the response times of the probes that succeeded in one round.
     package mutating func learn(_ times: [TimeAmount]) {
         guard let time = Self.middle(times) else { return }
         if rounds.count == Self.roundsMax { rounds.removeFirst() }

@@ -5,12 +5,12 @@ import NIOCore
 import Synchronization
 
 package final class Silence: Sendable {
-    /// Nanoseconds of the monotonic clock; 0 when nothing is owed.
+    /// When the client began to wait, in nanoseconds of the monotonic clock; 0 if it is not waiting.
     private let since = Atomic<UInt64>(0)
 
     package init() {}
 
-    /// The client sent bytes. True when no answer was owed before.
+    /// Records that the client sent bytes. Returns true if this begins a new wait.
     package func asked(at now: NIODeadline = .now()) -> Bool {
         guard since.load(ordering: .relaxed) == 0 else { return false }
         return since.compareExchange(expected: 0, desired: now.uptimeNanoseconds, ordering: .relaxed).exchanged
@@ -27,7 +27,8 @@ package final class Silence: Sendable {
         return value == 0 ? nil : .uptimeNanoseconds(value)
     }
 
-    /// The backend was alive at `moment`, so earlier bytes either needed no response or it is only slow.
+    /// Ends a wait that began before `moment`, at which a probe found the backend alive. The client's bytes then either
+    /// needed no response, or the backend is merely slow.
     package func forgive(before moment: NIODeadline) {
         let value = since.load(ordering: .relaxed)
         guard value != 0, value < moment.uptimeNanoseconds else { return }

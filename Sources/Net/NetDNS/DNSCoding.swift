@@ -85,7 +85,7 @@ struct DNSReader {
 struct RawRecord: Hashable, Sendable {
     var owner: DNSName
     var type: UInt16
-    /// The record's class. EDNS stores a size here, and flags in `seconds` (RFC 6891 §6.1.3).
+    /// The record's class. An EDNS record has its UDP payload size here, and flags in `seconds` (RFC 6891 §6.1.3).
     var `class`: UInt16
     var seconds: UInt32
     var start: Int
@@ -104,7 +104,7 @@ struct DNSWriter {
         u16(UInt16(value & 0xffff))
     }
 
-    /// The name, as a pointer where it (or its end) was written before.
+    /// Writes a name, using a compression pointer for the longest suffix that was written before.
     mutating func name(_ name: DNSName) {
         var rest = name.labels
         while !rest.isEmpty {
@@ -121,7 +121,7 @@ struct DNSWriter {
         bytes.append(0)
     }
 
-    /// The client's question, its name with the client's letters.
+    /// Writes the client's question, with the name in the client's own upper and lower case.
     mutating func question(_ query: DNSQuery) {
         let start = bytes.count
         name(query.question.name)

@@ -54,7 +54,7 @@ package enum DNSData: Hashable, Sendable {
     case srv(priority: UInt16, weight: UInt16, port: UInt16, target: DNSName)
     case txt(String)
     case ns(DNSName)
-    /// Data without names in it, as received.
+    /// Any other record type, with its data as received. The data must not contain compressed names.
     case other(UInt16, [UInt8])
     case soa(primary: DNSName, mailbox: DNSName, serial: UInt32, minimumSeconds: UInt32)
 
@@ -103,7 +103,7 @@ package struct DNSQuery: Hashable, Sendable {
     /// The client wants signatures (DO).
     package var wantsSignatures: Bool
 
-    /// The one question of a message.
+    /// Decodes a query. Throws unless the message has exactly one question.
     package init(decoding bytes: [UInt8]) throws(DNSError) {
         var reader = DNSReader(bytes)
         id = try reader.u16()
@@ -131,7 +131,8 @@ package struct DNSQuery: Hashable, Sendable {
         }
     }
 
-    /// The record that answers a client's EDNS record; `code` is the answer's whole code.
+    /// Encodes the OPT record of the response; empty if the query had none. `code` is the full response code, whose
+    /// upper bits go into this record.
     func ednsRecord(code: UInt8) -> [UInt8] {
         hasEDNS ? [0, 0, 41, 0x10, 0, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0] : []
     }
@@ -157,8 +158,8 @@ package struct DNSResponse: Hashable, Sendable {
         self.additional = additional
     }
 
-    /// The message that answers `query`; cut to whole records with the truncation flag when it is longer than
-    /// `bytesMax`.
+    /// Encodes the response to `query`. If it exceeds `bytesMax`, records are dropped from the end, and the truncation
+    /// flag (TC) is set if an answer record is among them.
     package func encoded(for query: DNSQuery, bytesMax: Int) -> [UInt8] {
         let whole = encode(query, answers: answers[...], authority, additional)
         if whole.count <= bytesMax { return whole }
@@ -208,6 +209,6 @@ package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion, onBehalfOf quer
     if query.checkingDisabled { bytes[3] |= 0x10 }
     guard query.hasEDNS else { return bytes }
     bytes[11] = 1
-    // 1,232 bytes pass every network without fragments.
+    // Advertises a UDP payload size of 1,232 bytes, which avoids IP fragmentation.
     return bytes + [0, 0, 41, 0x04, 0xd0, 0, 0, query.wantsSignatures ? 0x80 : 0, 0, 0, 0]
 }

@@ -3,7 +3,7 @@
 // remaining TTLs and the EDNS record. No I/O.
 
 package struct ForwardedAnswer: Hashable, Sendable {
-    /// The longest time that an answer is stored, and the time for a server's failure.
+    /// The longest time that an answer is cached. `failureSeconds` is the time for a SERVFAIL.
     package static let secondsMax: UInt32 = 30
     package static let failureSeconds: UInt32 = 5
 
@@ -67,8 +67,8 @@ package struct ForwardedAnswer: Hashable, Sendable {
         return min(least, minimum, Self.secondsMax)
     }
 
-    /// The message for one client, after the answer was kept for `age` seconds; cut to whole records when it is longer
-    /// than `bytesMax`.
+    /// Encodes the cached answer for one client, with the TTLs reduced by `age` seconds. Records that do not fit into
+    /// `bytesMax` are dropped.
     package func encoded(for query: DNSQuery, age: UInt32 = 0, bytesMax: Int) -> [UInt8] {
         let edns = query.ednsRecord(code: code)
         var kept = records.count

@@ -95,7 +95,7 @@ enum GRPCOutgoing: Sendable {
     case end
 }
 
-/// The connection's side of a call; any thread.
+/// The interface through which a call drives its stream. It may be called from any thread.
 protocol GRPCCallPort: Sendable {
     func send(_ outgoing: GRPCOutgoing)
     func wantsMore()
@@ -107,8 +107,8 @@ extension GRPCCall {
     var isOver: Bool { state.withLock { $0.end != nil } }
     var hasRoom: Bool { state.withLock { $0.bytes < bytesMax } }
 
-    /// The stream is open: earlier messages go out first. Until they are out, messages from other threads queue behind
-    /// them: the end of a request must not overtake its message.
+    /// Connects the call to its open stream, and sends the queued messages. Meanwhile messages from other threads keep
+    /// queueing, so that the end of a request cannot overtake an earlier message.
     func attach(_ port: any GRPCCallPort) {
         while true {
             let (batch, isOver) = state.withLock { state -> ([GRPCOutgoing], Bool) in

@@ -1,6 +1,5 @@
-// Holds back the calls above the number of streams that a server allows at once. NIOHTTP2 would queue their frames, but
-// it goes through its whole queue at each flush, so that n calls cost n² steps. Confined to the connection's event
-// loop.
+// Queues the calls that exceed the server's limit of concurrent streams. NIOHTTP2 could queue their frames itself, but
+// it scans its whole queue at each flush, so n calls would cost n² steps. Confined to the connection's event loop.
 import NIOCore
 import NIOHTTP2
 
@@ -26,12 +25,13 @@ final class GRPCCallQueue: ChannelInboundHandler {
     }
 
     private func openNext() {
-        // A stream that cannot be opened ends at once, while the loop below runs.
+        // Prevents recursion: a stream that cannot be opened completes at once and calls this function from the loop
+        // below.
         if isOpening { return }
         isOpening = true
         defer { isOpening = false }
         while streams < streamsMax, let next = waiting.popFirst() {
-            // Its deadline passed, or its caller gave up.
+            // Skips a call that has timed out or was cancelled while it waited.
             if next.call.isOver { continue }
             streams += 1
             next.open(next.call).assumeIsolated().whenComplete { _ in

@@ -51,7 +51,8 @@ final class GRPCClientConnection: Sendable {
             switch result {
             case .failure(let error): ready.fail(error)
             case .success(let channel):
-                // A name may have several addresses, and each attempt has its own connection.
+                // Takes the connection from the channel that won, because a name with several addresses gets one
+                // channel per attempt.
                 if !isSecure { ready.completeWith(Result { try installed(on: channel) }) }
                 let late = loop.scheduleTask(in: configuration.connectTimeout) {
                     ready.fail(GRPCStatus(.unavailable, "TLS handshake timed out"))
@@ -91,13 +92,13 @@ final class GRPCClientConnection: Sendable {
         try channel.pipeline.syncOperations.handler(type: GRPCPinger.self).connection
     }
 
-    /// Opens a stream for the call as soon as the server takes one more; a failure says that the server has not seen
-    /// it.
+    /// Opens a stream for the call as soon as the server's stream limit allows. If that fails, the call's status says
+    /// that the server has not seen the request.
     func open(_ call: GRPCCall, _ make: @escaping @Sendable () -> GRPCClientStreamHandler) {
         channel.eventLoop.execute { self.queue.value.enter(call) { self.openStream($0, make) } }
     }
 
-    /// The answer comes when the stream was closed or could not be opened.
+    /// Opens the call's stream. The returned future completes when the stream is closed or could not be opened.
     private func openStream(
         _ call: GRPCCall, _ make: @escaping @Sendable () -> GRPCClientStreamHandler
     ) -> EventLoopFuture<Void> {
@@ -228,7 +229,7 @@ final class GRPCPinger: ChannelInboundHandler {
         schedule(context, configuration.pingTimeout)
     }
 
-    /// A dead peer answers no TLS closing handshake.
+    /// Closes without the TLS closing handshake, which a dead peer would not answer.
     private func closeAtOnce(_ context: ChannelHandlerContext) {
         do {
             try context.pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self).close(promise: nil)

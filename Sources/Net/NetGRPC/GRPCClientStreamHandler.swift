@@ -115,7 +115,7 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
         guard !isOver else { return }
         isOver = true
         call.ended(status.code == .ok ? .success(()) : .failure(status))
-        // The server is done: a request side that is still open is reset.
+        // Resets the stream if the request is still open, because the server has finished the call.
         if !hasSentEnd { context?.close(promise: nil) }
     }
 

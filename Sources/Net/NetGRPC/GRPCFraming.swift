@@ -11,7 +11,8 @@ package struct GRPCMessageDecoder {
 
     package init(messageBytesMax: Int) { self.messageBytesMax = messageBytesMax }
 
-    /// Memory held for received bytes: an idle stream must not keep the buffers that its connection reads into.
+    /// The capacity of the input buffer. It should be 0 while idle, so that a stream does not retain its connection's
+    /// read buffers.
     package var capacity: Int { input.capacity }
 
     package mutating func feed(_ bytes: ByteBuffer) { input.takeIn(bytes) }
@@ -74,7 +75,8 @@ func decodeMessage(_ text: String) -> String {
 extension GRPCStatus {
     private static let messageBytesMax = 1024
 
-    /// The trailers must fit into one frame, and a message may repeat a client's text.
+    /// The message, truncated so that the trailers fit into one frame. It can be long because it may quote client
+    /// input.
     var shortMessage: String {
         message.utf8.count <= Self.messageBytesMax
             ? message : String(decoding: message.utf8.prefix(Self.messageBytesMax), as: UTF8.self)

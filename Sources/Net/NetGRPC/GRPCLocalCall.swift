@@ -51,7 +51,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         }
     }
 
-    /// The client is gone, or has everything. The second call does nothing.
+    /// Ends the call, because the client is gone or has received everything. Further calls do nothing.
     package func cancel() {
         let ended = call
         call = nil
@@ -73,6 +73,6 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         if !isTaking { onAnswer() }
     }
 
-    /// The request is whole from the start.
+    /// Does nothing, because `begin` passes the whole request at once.
     func readIfNeeded() {}
 }

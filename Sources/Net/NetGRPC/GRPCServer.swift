@@ -35,7 +35,7 @@ package struct GRPCServerConfiguration: Sendable {
     /// The limit on the response bytes that wait for the client of one connection. Above it, new calls and large
     /// responses are refused.
     package var waitingBytesMax = 256 << 20
-    /// A finished call whose client takes nothing of the rest for this long is given up.
+    /// A finished call is reset if its client reads nothing of the remaining response for this long.
     package var answerStall: TimeAmount = .seconds(30)
     package var controlFramesMax = 1_000_000
     /// Time for the TLS handshake, and on plain connections for the first bytes.
@@ -182,7 +182,7 @@ package final class GRPCServer: Sendable {
         let deadline = NIODeadline.now() + grace
         while connectionCount > 0 && NIODeadline.now() < deadline { await pause(.milliseconds(10)) }
         let left = state.withLock { Array($0.connections.values) }
-        // All at once: each may wait for the other side to close.
+        // Starts all closes before awaiting any, because each may wait for its peer.
         for channel in left { channel.close(promise: nil) }
         for channel in left { await closeQuietly(channel) }
     }

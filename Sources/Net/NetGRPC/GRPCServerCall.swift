@@ -7,8 +7,8 @@ import Synchronization
 
 /// Answers calls. One object serves all connections of a server.
 package protocol GRPCService: Sendable {
-    /// Called on the event loop at the call's head. It must not block. Unknown paths:
-    /// `call.finish(GRPCStatus(.unimplemented))`.
+    /// Called on the event loop when a call's headers have arrived. It must not block. For an unknown path, it should
+    /// finish the call with `.unimplemented`.
     func handle(_ call: GRPCServerCall)
 }
 
@@ -27,7 +27,8 @@ enum GRPCServerOutgoing: Sendable {
     case finish(GRPCStatus, GRPCMetadata)
 }
 
-/// Bytes that several calls may share, followed by an integer field of this call; a value of 0 is left out.
+/// A response message: bytes that several calls may share, followed by one varint field of this call, such as a watch
+/// ID. The field is omitted if `value` is 0.
 package struct GRPCServerMessage: Sendable {
     var bytes: [UInt8]
     var tag: UInt64 = 0
@@ -164,8 +165,8 @@ package final class GRPCServerCall: Sendable {
         onLoop { self.deliver() }
     }
 
-    /// The same, for calls that answer each message: while the client does not read its answers, no message is
-    /// delivered, and its window stays closed.
+    /// Like `onMessage`, with backpressure for calls that answer each message: while the client does not read its
+    /// responses, no message is delivered and its flow-control window stays closed.
     package func onMessageWhileWritable(_ f: @escaping @Sendable ([UInt8]) -> Void) {
         onMessage { message in
             f(message)
@@ -201,8 +202,8 @@ package final class GRPCServerCall: Sendable {
         if isNow { eventLoop.execute(f) }
     }
 
-    /// Calls `f` exactly once, from any thread: with the code that the handler finished with, or `.cancelled` when the
-    /// client went away before. To be set at the call's head; must return quickly.
+    /// Calls `f` exactly once, on any thread, with the call's status code, or with `.cancelled` if the client went away
+    /// first. Set it as soon as the call begins. `f` must return quickly.
     package func onOutcome(_ f: @escaping @Sendable (GRPCCode) -> Void) { state.withLock { $0.outcome = f } }
 
     /// Calls `f` once, as soon as the call is writable or closed.
@@ -218,8 +219,8 @@ package final class GRPCServerCall: Sendable {
         eventLoop.execute { self.deliver() }
     }
 
-    /// Stops counting the call's received bytes against the client's flow-control window. For calls that stay open
-    /// while they wait for others.
+    /// Returns the call's received bytes to the client's flow-control window. Use it for calls that stay open for long,
+    /// such as one that waits for a lock.
     package func releaseInput() {
         state.withLock { $0.isReleased = true }
         onLoop { self.stream.value.readIfNeeded() }
@@ -318,7 +319,7 @@ extension GRPCServerCall {
         for callback in callbacks { callback() }
     }
 
-    /// The stream is gone or the status was sent. The second call does nothing.
+    /// Called when the stream is gone or the status was sent. Further calls do nothing.
     func closed() {
         var outcome: (@Sendable (GRPCCode) -> Void)?
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in

@@ -12,7 +12,8 @@ struct PlainExchange {
     var authorization: String?
     var body: [UInt8] = []
     var isHanded = false
-    /// The body is not kept: the answer, once the client has sent it. Clients read no answer before that.
+    /// The error response for a body that was dropped. It is sent only after the whole body has arrived, because
+    /// clients read no response earlier.
     var refusal: PlainAnswer?
     var onWritable: [@Sendable () -> Void] = []
     var onClose: [@Sendable () -> Void] = []
@@ -24,7 +25,7 @@ extension GRPCServerStream {
     /// Unread bytes of an answer above which it is not writable.
     static let plainBytesMax = 256 << 10
 
-    /// A request without a body is answered at its head, others when they are complete.
+    /// Begins a non-gRPC request. GET and HEAD go to the handler at once; other methods when their body is complete.
     func beginPlain(_ fields: HPACKHeaders) {
         guard connection.configuration.plainRequest != nil, let method = fields.first(name: ":method"),
             let target = fields.first(name: ":path")

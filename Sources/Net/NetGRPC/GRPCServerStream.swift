@@ -103,7 +103,7 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
     private func send(_ message: GRPCServerMessage) {
         let count = message.count
         if !hasSentHead {
-            // Responses of other calls already exceed the limit for waiting bytes, and this one would add to them.
+            // Refuses a large first message if the connection's unread responses already exceed their limit.
             if count > Self.smallBytesMax, connection.isOvercommitted { return stream.reset(.internalError) }
             hasSentHead = true
             stream.sendHead(Self.addHead)
@@ -176,7 +176,7 @@ extension GRPCServerMessage {
     }
 }
 
-/// Calls with messages to send, from any thread: one wake-up of the loop for all of them.
+/// Collects the calls that have messages to send, from any thread, so that the event loop wakes once for all of them.
 final class GRPCOutbox: Sendable {
     private struct State {
         var calls: [GRPCServerCall] = []

@@ -8,7 +8,7 @@ package struct PlainRequest: Sendable {
     package var method: String
     /// Path and query as received.
     package var target: String
-    /// The site whose page makes the request; nil if the client is not a browser, or the page is this server's own.
+    /// The `Origin` header, by which a browser names the site whose page makes the request; nil if there is none.
     package var origin: String?
     /// The header `Authorization`.
     package var authorization: String?

@@ -29,7 +29,8 @@ package final class UrgentLoop: TaskExecutor {
         eventLoop.execute { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
     }
 
-    /// Ends early when the task is cancelled. Uses the loop's timer: `Task.sleep` would resume on a shared thread.
+    /// Sleeps for `time`, and throws if the task is cancelled. Uses the loop's timer, because `Task.sleep` would resume
+    /// on a shared thread.
     package func pause(for time: TimeAmount) async throws {
         let end = eventLoop.makePromise(of: Void.self)
         let timer = eventLoop.scheduleTask(in: time) { end.succeed() }

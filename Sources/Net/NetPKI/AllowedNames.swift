@@ -30,7 +30,8 @@ package struct AllowedNames: Hashable, Sendable {
 }
 
 extension ClientCertificate {
-    /// Checks the alternative names only. A wildcard is a whole first label, and stands for one label.
+    /// Whether the certificate is valid for the host, by its subject alternative names only. A wildcard must be the
+    /// whole first label, and matches exactly one label.
     package func stands(for host: String) -> Bool {
         if let address = addressBytes(host) { return ipAddresses.contains { addressBytes($0) == address } }
         let wanted = host.lowercased()

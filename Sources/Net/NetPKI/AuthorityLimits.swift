@@ -53,13 +53,14 @@ struct AuthorityLimits {
 /// Whether a name lies in a subtree.
 private enum Match {
     case yes, no, otherKind
-    /// Both are of a kind that is not compared here, or may be equal to others.
+    /// The match cannot be decided: this type of name is not supported, or the names differ only in case or encoding.
     case unknown
 
     init(_ subtree: GeneralName, _ name: GeneralName) {
         switch (subtree, name) {
         case (.directoryName(let top), .directoryName(let name)):
-            // Names that differ only in their letters' case or encoding count as different here and as equal elsewhere.
+            // Names that differ only in case or encoding give `.unknown`, because other verifiers may treat them as
+            // equal.
             let isSimilar = Self.text(name).starts(with: Self.text(top))
             self = name.starts(with: top) ? .yes : isSimilar ? .unknown : .no
         case (.dnsName(let top), .dnsName(let name)): self = Self.isHost(name, below: top) ? .yes : .no

@@ -44,7 +44,7 @@ package struct CertificateSpec: Sendable {
 /// The machine's clock, in seconds since 1970.
 package func wallClockSeconds() -> Int64 { Clock.now() / 1_000_000_000 }
 
-/// One CA: a self-signed certificate and its key. While it is replaced, its text has further certificates.
+/// A CA's certificate and key. During a rotation, `certificatePEM` also contains the other trusted certificates.
 package struct CertificateAuthority: Sendable {
     /// Certificates are valid from this long before `now`, so that a machine with a slow clock accepts them.
     package static let clockSkewSeconds: Int64 = 300

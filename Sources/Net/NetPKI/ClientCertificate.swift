@@ -20,7 +20,7 @@ package struct ClientCertificate: Sendable, Equatable {
     package var issuerCommonName: String
     package var notBefore: Int64
     package var notAfter: Int64
-    /// The end of trust in it: its own, or that of a CA above it that ends earlier.
+    /// The earliest expiry in the verified chain: that of this certificate or of one of its CAs.
     package var trustedUntil: Int64
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.

@@ -23,8 +23,8 @@ package final class ClientTLS: Sendable {
     /// The name to verify instead of the host that is dialled.
     package let serverName: String?
 
-    /// `trustRootsPEM` nil trusts the system's trust store. `skipsVerification` is for probes only (upstream's do not
-    /// verify).
+    /// If `trustRootsPEM` is nil, the system's trust store is used. `skipsVerification` disables the check of the
+    /// server's certificate, as Kubernetes does for probes and for proxying to pods.
     package init(
         trustRootsPEM: String?, identity: TLSIdentity? = nil, serverName: String? = nil,
         alpn: [String] = ["h2", "http/1.1"], skipsVerification: Bool = false, rules: TLSRules = TLSRules()
@@ -67,8 +67,8 @@ package final class ClientTLS: Sendable {
         }
     }
 
-    /// The context is made outside the lock. It is cached only if no rotation happened meanwhile: otherwise all later
-    /// connections would show the old certificate.
+    /// Returns the TLS context for these ALPN protocols, building it outside the lock if necessary. The result is not
+    /// cached if the identity was replaced meanwhile, because later connections would then present the old certificate.
     private func context(_ alpn: [String]) throws(PKIError) -> NIOSSLContext {
         let (known, identity, changes) = current.withLock { ($0.contexts[alpn], $0.identity, $0.changes) }
         if let known { return known }

@@ -39,8 +39,8 @@ package enum PrivateFile {
         }
     }
 
-    /// Deletes a file, durably: a key that is no longer trusted must not be back after a power cut. One that is not
-    /// there is fine.
+    /// Deletes a file durably, so that a key that is no longer trusted does not return after a power cut. A missing
+    /// file is not an error.
     package static func remove(_ path: String) throws(PKIError) {
         do throws(FileError) { try Files.remove(path, isDurable: true) } catch {
             throw .file(path: path, errno: error.code)

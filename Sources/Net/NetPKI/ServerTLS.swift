@@ -25,7 +25,8 @@ package final class PeerVerdict: Sendable {
     package var certificate: ClientCertificate? { facts.withLock { $0.certificate } }
     /// The reason why the client's certificate was refused, if it was.
     package var failure: String? { facts.withLock { $0.failure } }
-    /// A resumed session skips the verification callback; then the listener judges the remembered certificate itself.
+    /// Whether the certificate has been verified. False after a resumed session, which skips the verification callback;
+    /// see `ServerTLS.completeVerdict`.
     package var isJudged: Bool { facts.withLock { $0.isJudged } }
 
     package init() {}

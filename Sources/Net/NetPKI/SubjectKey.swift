@@ -40,8 +40,8 @@ package struct SubjectKey: Sendable, Equatable {
     /// The public key of a DER certificate.
     package init(certificate der: [UInt8]) throws(PKIError) { self.init(try readCertificate(der: der).publicKey) }
 
-    /// Whether the key's owner signed the text, as Go's `crypto` signs the text's SHA-256: ECDSA in ASN.1, RSA with
-    /// PSS, Ed25519 without a digest.
+    /// Verifies a signature of the text as Go's `crypto` package makes it: ECDSA in ASN.1 or RSA-PSS over the text's
+    /// SHA-256, or Ed25519 over the text itself.
     package func signed(_ text: String, _ signature: [UInt8]) -> Bool {
         let bytes = Array(text.utf8)
         let digest = SHA256.hash(data: bytes)

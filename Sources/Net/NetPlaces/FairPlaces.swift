@@ -1,7 +1,7 @@
 // A fixed number of slots, such as queries or connections, shared fairly among clients. No I/O.
 
-/// Limits each client to the number of places that are still free: a client that floods leaves places for all others,
-/// and a single client gets half of them.
+/// Limits each client to as many slots as are still free. So a single client gets at most half, and a client that
+/// floods leaves slots for the others.
 package struct FairPlaces: Sendable {
     package let most: Int
     private var held: [String: Int] = [:]

@@ -47,7 +47,7 @@ package struct ProtobufWriter: Sendable {
     }
 }
 
-// Without default values.
+// Methods that omit default values, as proto3 does.
 extension ProtobufWriter {
     package mutating func uint64(_ number: UInt32, _ value: UInt64) {
         if value != 0 { field(number, varint: value) }

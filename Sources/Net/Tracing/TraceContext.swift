@@ -58,7 +58,8 @@ package struct TraceContext: Hashable, Sendable {
     /// The annotation of a pod that carries the context of the request that created it.
     package static let annotation = "tern.dev/traceparent"
 
-    /// The name of a pod's trace for masters and kubelets: its annotation, else its uid.
+    /// The context of a pod's trace, which masters and kubelets derive alike: from the pod's annotation, or else from
+    /// its UID.
     package init?(uid: String, annotation: String?) {
         if let given = annotation.flatMap({ TraceContext(traceparent: $0) }) {
             self = given

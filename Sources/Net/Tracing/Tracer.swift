@@ -85,7 +85,7 @@ package final class Tracer: Sendable {
         }
     }
 
-    /// The context of work that begins now. `caller`: the one that the request brought.
+    /// Creates the context of a new span: in the trace of `caller` if there is one, and otherwise in a new trace.
     package func begin(after caller: TraceContext?) -> TraceContext {
         let span = UInt64.random(in: 1...UInt64.max)
         if let caller { return TraceContext(trace: caller.trace, span: span, isSampled: caller.isSampled) }
@@ -100,7 +100,7 @@ package final class Tracer: Sendable {
         Double(trace.low & 0x00ff_ffff_ffff_ffff) / 0x1p56 < settings.share
     }
 
-    /// The span that caused everything that happens to a pod.
+    /// The context of the span that created the pod. All later spans about the pod are its descendants.
     package func context(ofPod uid: String, annotation: String?) -> TraceContext? {
         var context = TraceContext(uid: uid, annotation: annotation)
         if let trace = context?.trace, annotation == nil { context?.isSampled = isSampled(trace) }
@@ -116,7 +116,7 @@ package final class Tracer: Sendable {
 
     /// Makes one last attempt to send the queued spans, and shuts down.
     package func stop() async {
-        // One batch at a time, or the next one would contain the same spans.
+        // Waits for the background sender first, because two concurrent batches would contain the same spans.
         let last = sender.withLock { $0 }
         last?.cancel()
         await last?.value
@@ -140,7 +140,8 @@ package final class Tracer: Sendable {
         }
     }
 
-    /// Spans leave the queue when the collector has taken them, or says that it never will.
+    /// Sends one batch. Returns false, and keeps the spans, if the attempt should be repeated. Spans that the collector
+    /// rejects permanently are dropped.
     private func sendBatch(within time: TimeAmount = answerTime) async -> Bool {
         let batch = queue.withLock { Array($0.spans.prefix(Self.batchMax)) }
         if batch.isEmpty { return true }

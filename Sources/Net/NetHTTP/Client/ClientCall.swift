@@ -19,7 +19,7 @@ package final class ClientCall: Sendable {
     let request: HTTPClientRequest
     let headers: [(String, String)]
     let body: BodyBuffer
-    /// The deadline covers the body too.
+    /// Whether the deadline also covers the response body, and not only the head.
     private let isWhole: Bool
     private let state = Mutex(State())
 
@@ -109,7 +109,7 @@ package final class ClientCall: Sendable {
         }
         if endsDeadline { endDeadline() }
         continuation?.resume(returning: outcome)
-        // The caller holds the stream now; keeping it here would keep a dropped body from ending the request.
+        // Drops this reference to the stream, so that the request is cancelled if the caller drops the body.
         if case .success = outcome { state.withLock { $0.outcome = .failure(.closed("already answered")) } }
     }
 

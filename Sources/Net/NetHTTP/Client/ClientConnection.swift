@@ -5,12 +5,12 @@ import NIOCore
 
 /// A pooled connection as the pool sees it.
 package protocol ClientConnection: AnyObject, Sendable {
-    /// Sends the call's request, or gives it back with `failed`; any thread.
+    /// Sends the call's request, or returns the call to the owner with `failed`. May be called from any thread.
     func execute(_ call: ClientCall)
     func close()
 }
 
-/// Events for the connection's owner, which lives as long as its connection; any thread.
+/// Receives a connection's events, on any thread. The connection retains its owner.
 package protocol ClientConnectionOwner: AnyObject, Sendable {
     /// One call is done and the connection can take another.
     func released(_ connection: any ClientConnection)

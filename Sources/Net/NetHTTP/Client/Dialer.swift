@@ -71,7 +71,7 @@ struct Dialer: Sendable {
         }
     }
 
-    /// A Unix socket knows no TCP options.
+    /// Creates the bootstrap for a Unix socket, which must not get TCP options.
     private func unixBootstrap(
         _ loop: any EventLoop, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void

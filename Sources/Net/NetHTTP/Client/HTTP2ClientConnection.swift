@@ -75,7 +75,7 @@ package final class HTTP2ClientConnection: ClientConnection {
     package func close() { channel.close(promise: nil) }
 }
 
-/// Root frames, PING and bookkeeping of one connection.
+/// Handles the connection-level frames (GOAWAY, SETTINGS, PING), and counts the connection's open streams.
 final class HTTP2ClientHandler: ChannelInboundHandler {
     typealias InboundIn = HTTP2Frame
     typealias OutboundOut = HTTP2Frame

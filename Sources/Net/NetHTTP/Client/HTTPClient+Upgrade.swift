@@ -30,8 +30,9 @@ extension HTTPClient {
             raw, role: .client, selectedProtocol: answer.headers.first(name: "sec-websocket-protocol"))
     }
 
-    /// Sends a request that asks for an upgrade (the caller sets `Upgrade` and `Connection`), or a CONNECT (whose
-    /// target is `host:port`). When it is not granted, status, headers and body are returned for relaying.
+    /// Sends an upgrade request (the caller sets `Upgrade` and `Connection`) or a CONNECT (whose target is
+    /// `host:port`). If the server declines, its status, headers and body are returned, so that the caller can relay
+    /// them.
     package func upgrade(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPUpgradeResponse {
         let headers = try finalHeaders(request)
         let bytesMax = request.responseBytesMax ?? 1 << 20
@@ -55,7 +56,7 @@ extension HTTPClient {
         }
     }
 
-    /// Dials its own connection and waits for its answer within the time limit.
+    /// Dials a new connection outside the pool, and waits for `answer` within the timeout.
     private func own<T: Sendable>(
         _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ answer: OneAnswer<T>,
         _ configure: @escaping @Sendable (any Channel) throws -> Void
@@ -83,7 +84,7 @@ extension HTTPClient {
     }
 }
 
-/// One outcome for one waiting task; a failure closes the channel.
+/// A one-time result that one task awaits. A failure also closes the dialled channel.
 final class OneAnswer<T: Sendable>: Sendable {
     typealias Outcome = Result<T, HTTPClientError>
 

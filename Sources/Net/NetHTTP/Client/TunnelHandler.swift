@@ -35,7 +35,8 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     private func ask(_ context: ChannelHandlerContext) {
         guard !hasAsked else { return }
         hasAsked = true
-        // An issuer's metadata can name any host.
+        // Rejects spaces and control characters, because the host may come from untrusted data, such as an OIDC
+        // issuer's metadata.
         guard !target.utf8.contains(where: { $0 <= 0x20 }) else { return fail("not a host name", context) }
         let login = authorization.map { "proxy-authorization: \($0)\r\n" } ?? ""
         let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\(login)\r\n")
@@ -105,7 +106,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     private func report(_ why: String) {
         let failed = done
         done = nil
-        // A relay reports its own failure to connect only as text.
+        // Extracts the errno from the text, because a relay reports its own connection failure in no other way.
         let code = why.firstMatch(of: #/errno: (\d+)/#).flatMap { Int32($0.1) }
         failed?(.failure(.connect("\(target): \(why)", errno: code)))
     }

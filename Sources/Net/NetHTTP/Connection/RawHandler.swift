@@ -82,7 +82,7 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
         flush(context, bytes)
     }
 
-    /// An empty write after the batch reports when the socket has taken all of it.
+    /// Flushes the batch. A final empty write reports when the socket has accepted all of it.
     private func flush(_ context: ChannelHandlerContext, _ bytes: Int) {
         guard bytes > 0, let connection else { return context.flush() }
         let done = context.eventLoop.makePromise(of: Void.self)
@@ -116,8 +116,8 @@ func closeAtOnce(_ context: ChannelHandlerContext) {
     }
 }
 
-/// `address:port` of a peer, or the path of a Unix socket. A socket that takes both families shows an IPv4 peer as
-/// `::ffff:10.0.0.1`, which is the same address.
+/// Formats a peer's address as `address:port`, or as the path of a Unix socket. An IPv4-mapped address such as
+/// `::ffff:10.0.0.1`, which a dual-stack socket reports, is shown as plain IPv4.
 func describe(_ address: SocketAddress) -> String {
     guard var host = address.ipAddress, let port = address.port else { return address.pathname ?? "" }
     if host.hasPrefix("::ffff:"), host.contains(".") { host.removeFirst(7) }

@@ -22,7 +22,8 @@ package final class FairBudget: Sendable {
     /// All that is held.
     package var total: Int { state.withLock { $0.total } }
 
-    /// Takes `amount` for `party`, if it may have that much more. For a privileged party only the limit counts.
+    /// Takes `amount` for `party`, and returns false if that would exceed the party's fair share. A privileged party is
+    /// bound only by the total limit.
     package func take(_ amount: Int, by party: String, isPrivileged: Bool = false) -> Bool {
         state.withLock { state in
             let own = state.held[party] ?? 0
@@ -45,7 +46,7 @@ package final class FairBudget: Sendable {
     }
 }
 
-/// The part of a budget that one request body holds; it ends with the last copy of its request.
+/// The bytes that one request body holds in a budget. They are returned when the last copy of the request is released.
 final class BodyShare: Sendable {
     private let budget: FairBudget
     private let party: String

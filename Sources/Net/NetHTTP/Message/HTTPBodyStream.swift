@@ -48,7 +48,7 @@ package final class HTTPBodyStream: AsyncSequence, Sendable {
     package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: self) }
 }
 
-/// The shared part: the connection pushes, the reader takes.
+/// The buffer behind an `HTTPBodyStream`. The connection pushes chunks into it, and the reader takes them.
 final class BodyBuffer: Sendable {
     typealias Outcome = Result<ByteBuffer?, HTTPClientError>
 
@@ -67,7 +67,8 @@ final class BodyBuffer: Sendable {
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The connection's side: how to ask for more, how to give up. Gives up at once when the reader already did.
+    /// Registers the connection's callbacks: `wantsMore` resumes reading, and `cancel` aborts the request. Calls
+    /// `cancel` at once if the body has already ended.
     func attach(wantsMore: @escaping @Sendable () -> Void, cancel: @escaping @Sendable () -> Void) {
         let isOver = state.withLock { state -> Bool in
             guard state.end == nil else { return true }

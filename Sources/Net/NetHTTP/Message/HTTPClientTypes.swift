@@ -57,8 +57,8 @@ package struct HTTPClientConfiguration: Sendable {
     package var connectTimeout: TimeAmount = .seconds(5)
     /// The time limit for the response head, unless the request has its own.
     package var responseTimeout: TimeAmount = .seconds(60)
-    /// HTTP/2 PING interval while streams are open, and how long the answer may take: a dead peer is detected in
-    /// their sum.
+    /// The interval of HTTP/2 PINGs while streams are open. A dead peer is detected within this interval plus
+    /// `pingTimeout`.
     package var pingInterval: TimeAmount = .seconds(5)
     package var pingTimeout: TimeAmount = .seconds(5)
     /// An unused connection is closed after this.
@@ -82,7 +82,8 @@ package struct HTTPEndpoint: Sendable, Hashable {
     package var isSecure: Bool
     /// Dial this Unix socket instead of `host:port`.
     package var unixPath: String?
-    /// Dial this address instead of `host:port`, which then only name the server (Host header, certificate).
+    /// The address to dial instead of `host:port`, which are then used only for the Host header and the certificate
+    /// check.
     package var via: HTTPRoute?
 
     package init(host: String, port: Int, isSecure: Bool, unixPath: String? = nil, via: HTTPRoute? = nil) {

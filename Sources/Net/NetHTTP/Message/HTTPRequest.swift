@@ -24,15 +24,15 @@ package struct HTTPRequest: Sendable {
     package var remoteAddress: String
     /// The verified leaf certificate; nil when none was shown or it was refused.
     package var clientCertificate: ClientCertificate?
-    /// Why a shown client certificate was refused: the service answers 401 then.
+    /// Why the client's certificate was refused, if it was. The service should then answer 401.
     package var clientCertificateFailure: String?
     /// Whether the request came over TLS.
     package var isSecure: Bool
     /// The `Upgrade` header in lower case on HTTP/1.1 when the connection asks for an upgrade.
     package var isUpgrade: String?
-    /// The service's result from the head, before the body came.
+    /// The context that `HTTPService.admit` attached to the request before its body arrived.
     package var context: (any Sendable)?
-    /// Counts the body's bytes as long as a copy of the request lives.
+    /// Charges the body's bytes to the server's budget for as long as a copy of the request exists.
     var share: BodyShare?
 
     package init(

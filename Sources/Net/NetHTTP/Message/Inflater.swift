@@ -13,9 +13,9 @@ package final class Inflater {
     private var stream: OpaquePointer?
     private var input = ByteBuffer()
 
-    /// nil when memory is short.
+    /// Creates an inflater. It never returns nil; a failure to allocate the zlib stream is thrown by `next`.
     package init?() {
-        // Which format it is shows with the first bytes.
+        // The stream is created later, because the format is known only from the first bytes.
         stream = nil
     }
 

@@ -25,7 +25,7 @@ package struct RequestTarget: Sendable {
         }
     }
 
-    /// The absolute form (`http://host/path`) loses scheme and authority.
+    /// Strips the scheme and authority from a target in absolute form (`http://host/path`).
     private static func withoutAuthority(_ target: String) -> Substring {
         guard !target.utf8.starts(with: "/".utf8), let colon = target.utf8.firstIndex(of: UInt8(ascii: ":")) else {
             return target[...]

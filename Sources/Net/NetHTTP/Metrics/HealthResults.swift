@@ -10,7 +10,8 @@ package struct HealthResults: Sendable {
             "kubernetes_healthcheck", help: "The last result of a health check: 1 is good.", labels: ["name", "type"])
         all = registry.counter(
             "kubernetes_healthchecks_total", help: "Results of health checks.", labels: ["name", "type", "status"])
-        // Other figures of the process would collide with those of `/metrics`, and Prometheus would drop samples.
+        // Registers only the start time. Other process metrics would collide with those of `/metrics`, and Prometheus
+        // would drop samples.
         ProcessMetrics.registerStart(registry)
     }
 

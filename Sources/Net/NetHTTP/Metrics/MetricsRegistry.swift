@@ -48,7 +48,7 @@ package final class MetricsRegistry: Sendable {
         return text
     }
 
-    /// As `render`, on a thread of the pool: a page of megabytes would hold up all connections of an event loop.
+    /// Like `render`, but on a pool thread, because rendering megabytes would delay all connections of an event loop.
     package func renderInBackground(
         where isWanted: @escaping @Sendable (_ name: String) -> Bool = { _ in true },
         then deliver: @escaping @Sendable (String) -> Void
@@ -123,7 +123,7 @@ package final class MetricFamily: Sendable {
         }
     }
 
-    /// Sets a histogram that is kept elsewhere; `buckets` as many as the family has, each counted alone.
+    /// Sets a histogram that is maintained elsewhere. `buckets` has one non-cumulative count per bound of the family.
     package func set(buckets: [UInt64], sum: Double, count: UInt64, _ values: [String] = []) {
         guard case .histogram(let bounds) = kind, bounds.count == buckets.count else { return }
         update(values) { $0 = Series(sum: sum, count: count, buckets: buckets) }
@@ -144,7 +144,7 @@ package final class MetricFamily: Sendable {
         return one?.value ?? 0
     }
 
-    /// The series of a histogram by their label values; each bucket is counted alone.
+    /// The series of a histogram by their label values. The bucket counts are not cumulative.
     package var histograms: [(values: [String], series: (buckets: [UInt64], sum: Double, count: UInt64))] {
         series.withLock { $0 }.map { ($0.key, ($0.value.buckets, $0.value.sum, $0.value.count)) }
     }

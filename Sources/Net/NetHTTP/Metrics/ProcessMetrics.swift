@@ -43,7 +43,8 @@ package enum ProcessMetrics {
         return Double(limit.rlim_cur)
     }
 
-    /// Ticks since the machine's start are the 22nd field; the second is a name in parentheses that may hold anything.
+    /// Computes the process's start time from field 22 of /proc/self/stat, in clock ticks since boot. Fields are
+    /// counted from the last `)`, because field 2 is a name in parentheses that may contain anything.
     private static func startTime() -> Double? {
         let text = read("/proc/self/stat")
         guard let end = text.lastIndex(of: ")") else { return nil }
@@ -78,7 +79,7 @@ package enum ProcessMetrics {
         defer { closedir(directory) }
         var count = 0
         while readdir(directory) != nil { count += 1 }
-        // Without the descriptor of the directory itself, `.` and `..`.
+        // Subtracts `.`, `..` and the descriptor of the open directory itself.
         return Double(max(0, count - 3))
     }
 }

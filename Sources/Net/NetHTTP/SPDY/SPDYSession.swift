@@ -25,7 +25,7 @@ package final class SPDYStream: Sendable {
         self.session = session
     }
 
-    /// Sends data; with `isLast` the output is closed behind it.
+    /// Sends data. With `isLast`, also closes the sending side of the stream.
     package func send(_ bytes: ByteBuffer, isLast: Bool = false) {
         let isOpen = state.withLock { state -> Bool in
             guard !state.hasSentEnd, !state.isReset else { return false }
@@ -96,7 +96,7 @@ package final class SPDYStream: Sendable {
     }
 }
 
-/// The session: opens streams, sorts frames.
+/// A SPDY client session. It opens streams and routes incoming frames to them.
 package final class SPDYSession: Sendable {
     private struct State {
         var decoder = SPDYDecoder()
@@ -114,7 +114,7 @@ package final class SPDYSession: Sendable {
     private let state = Mutex(State())
     private let coder: NIOLoopBound<SPDYHeaderCoder>
 
-    /// Takes the connection over. Must be called on no particular thread; nil when memory is short.
+    /// Starts a session on the connection. May be called from any thread. Returns nil if zlib cannot allocate memory.
     package static func start(on raw: RawConnection) async -> SPDYSession? {
         await withCheckedContinuation { continuation in
             raw.eventLoop.execute {

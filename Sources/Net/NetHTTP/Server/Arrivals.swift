@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Stands first in a listener's pipeline.
+/// Counts accepted connections. It must be the first handler in the listener's pipeline.
 final class Arrivals: ChannelInboundHandler, Sendable {
     typealias InboundIn = NIOAny
     /// The number of accepted connections that the server does not know yet.
@@ -17,11 +17,12 @@ final class Arrivals: ChannelInboundHandler, Sendable {
         context.fireChannelRead(data)
     }
 
-    /// The server knows one more connection, or has refused it.
+    /// Records that the server has registered or refused one accepted connection.
     func arrived() { waiting.subtract(1, ordering: .acquiringAndReleasing) }
 
-    /// Closes the listener if no connection is on its way; `areActive`: those that the server knows are ready. Nothing
-    /// arrives in between, since this runs on the listener's event loop.
+    /// Closes the listener and returns true, unless a connection is still in the accept queue or being set up.
+    /// `areActive` says whether all registered connections are active. Runs on the listener's event loop, so that no
+    /// connection is accepted between the check and the close.
     func close(_ listener: any Channel, if areActive: () -> Bool) throws -> Bool {
         let hasMore = try listener.pipeline.syncOperations.withUnsafeTransportIfAvailable {
             (socket: NIOBSDSocket.Handle) in

@@ -20,7 +20,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         var isServed = false
     }
 
-    /// Complete, but an answer before it is not out yet.
+    /// A pipelined request, or an error response, that waits until the earlier responses have been sent.
     enum Ready {
         case request(HTTPRequest, IncomingBody?, keepAlive: Bool, http10: Bool)
         case refusal(HTTPAnswer)
@@ -56,7 +56,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var timer: PhaseTimer?
     /// The timer that runs while the client is slow to read its response.
     private var stallTimer: PhaseTimer?
-    /// The number of writes that the socket took, and that number when the timer was set.
+    /// The number of completed socket writes. `writesSeen` is that number when the stall timer was last started.
     var writesDone = 0
     private var writesSeen = 0
     private var hasUnservedBytes = false
@@ -66,7 +66,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     init(connection: ServerConnection) { self.connection = connection }
 
-    /// The next answer is the last.
+    /// Whether the connection must close after the next response.
     var isStopping: Bool { connection.isEnding || connection.shared.stopping.isSet }
 
     var configuration: HTTPServerConfiguration { connection.shared.configuration }
@@ -135,7 +135,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private var mayRead: Bool { phase == .takenOver || (ready.isEmpty && incoming?.body?.hasRoom ?? true) }
 
-    /// A service that reads the body learns that the rest does not come.
+    /// Drops the request that is arriving. A service that is reading its body gets `error`.
     private func dropIncoming(_ error: HTTPClientError) {
         let body = incoming?.body
         incoming = nil
@@ -318,8 +318,8 @@ extension HTTP1ServerHandler {
         serveNext()
     }
 
-    /// Begins with the next request when the service has admitted or refused it and the client has read earlier
-    /// answers.
+    /// Starts the next queued request, once the service has admitted or refused it and the client has read the earlier
+    /// responses.
     func serveNext() {
         guard active == nil, ![.closed, .lingering, .takenOver].contains(phase), let next = ready.first, let context,
             context.channel.isWritable
@@ -378,7 +378,8 @@ extension HTTP1ServerHandler {
         releaseRead()
     }
 
-    /// Ends the connection after its last answer. The client gets time to read it; a request that continues is dropped.
+    /// Ends the connection after its last response, and gives the client time to read it. The rest of a request that is
+    /// still arriving is discarded.
     private func endAnswered(_ context: ChannelHandlerContext) {
         ready = []
         dropIncoming(.closed("the request is answered"))

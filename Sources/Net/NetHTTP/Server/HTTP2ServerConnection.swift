@@ -9,9 +9,9 @@ import NetHTTP2
 struct ServerStopping: Sendable {}
 
 final class HTTP2ServerConnection: HTTP2Service {
-    /// How long the answer to the last PING may take.
+    /// How long to wait for the reply to the PING that follows GOAWAY.
     static let drainTime = TimeAmount.seconds(10)
-    /// How long a client may leave a connection open that has ended.
+    /// How long the client gets to close the connection after the server has closed its sending side.
     static let lingerTime = TimeAmount.seconds(1)
 
     let facts: ServerConnection

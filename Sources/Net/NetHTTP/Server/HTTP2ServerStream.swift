@@ -86,8 +86,8 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
 
     var wantsInput: Bool { body?.hasRoom ?? true }
 
-    /// Gives the request to the service, unless the decision about its head is still open. The request is complete, or
-    /// the service reads its body while it arrives.
+    /// Passes the request to the service, unless admission is still pending. Called when the request is complete, or
+    /// earlier if the service streams the body.
     private func serve() {
         guard state == .receiving, body == nil || body?.admission != nil, var request = request.take() else { return }
         let writer = beginResponse()

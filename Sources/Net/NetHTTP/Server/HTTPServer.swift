@@ -104,9 +104,8 @@ package final class HTTPServer: Sendable {
         return isAdmitted
     }
 
-    /// Asks all clients to continue with new connections, which may lead to another server. Answers in flight are
-    /// finished. Requests that are refused on the old connections from now on, and were not carried out, are repeated
-    /// by the clients.
+    /// Asks all clients to reconnect, possibly to another server. Responses in flight are finished. If a later request
+    /// on an old connection is refused without being executed, the client is told to retry it.
     package func dismissClients() {
         let connections = state.withLock { Array($0.connections.values) }
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(ServerStopping()) }
@@ -127,7 +126,7 @@ package final class HTTPServer: Sendable {
             state.isStopped = true
             return Array(state.connections.values)
         }
-        // All at once: each may wait for the other side to close.
+        // Starts all closes before awaiting any, because each may wait for its peer.
         for channel in left { channel.close(promise: nil) }
         for channel in left { await closeQuietly(channel) }
     }
@@ -162,6 +161,7 @@ package final class HTTPServer: Sendable {
 enum SocketKeepAlive {
     static func enable(on channel: any Channel) {
         guard let options = channel.syncOptions, channel.remoteAddress?.protocol != .unix else { return }
+        // The raw option names are TCP_KEEPIDLE (4), TCP_KEEPINTVL (5), TCP_KEEPCNT (6) and TCP_USER_TIMEOUT (18).
         let settings: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
             (.init(level: .socket, name: .so_keepalive), 1),
             (.init(level: .tcp, name: .init(rawValue: 4)), 30),

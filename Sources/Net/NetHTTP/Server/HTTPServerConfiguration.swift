@@ -43,7 +43,8 @@ package struct HTTPServerConfiguration: Sendable {
     package var headerFieldsMax = 256
     /// A connection without a request for this long is closed.
     package var idleTimeout: TimeAmount = .minutes(5)
-    /// A connection without a complete TLS handshake, a first request or a complete request head after this is closed.
+    /// The time limit for the TLS handshake, for the first request, and for each request head. After it, the connection
+    /// is closed.
     package var headerTimeout: TimeAmount = .seconds(30)
     /// A request body that is not complete after this is answered with 408 and closed.
     package var bodyTimeout: TimeAmount = .seconds(60)

@@ -7,8 +7,8 @@ package protocol HTTPService: Sendable {
     /// called once, now or later, from any thread; until then only a small part of the body is kept.
     func admit(
         _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void)
-    /// Whether `respond` gets the body of this request as a stream, as soon as the head is admitted. Called on the
-    /// event loop before `admit`. Such a body has no limit, since little of it is kept.
+    /// Whether `respond` gets this request's body as a stream, as soon as the head is admitted. Called on the event
+    /// loop before `admit`. A streamed body has no size limit, because only a little of it is buffered.
     func streamsBody(of head: HTTPRequest) -> Bool
     /// Called on the connection's event loop when head and whole body are there. It must not block. The answer may be
     /// given now or later, from any thread, through `response`.
@@ -18,7 +18,7 @@ package protocol HTTPService: Sendable {
 extension HTTPService {
     package func streamsBody(of head: HTTPRequest) -> Bool { false }
 
-    /// Accepts every body, and counts it for the peer's address.
+    /// Admits every request, and charges its body to the peer's address.
     package func admit(
         _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void
     ) {
@@ -28,13 +28,13 @@ extension HTTPService {
 
 /// A service's decision on the head of a request.
 package enum HTTPAdmission: Sendable {
-    /// The body may come and counts for `party`; `context` travels with the request.
+    /// The request is admitted. Its body is charged to the budget of `party`, and `context` is attached to the request.
     case admitted(party: String, context: (any Sendable)? = nil)
     /// The answer to send; the body is dropped.
     case refused(HTTPAnswer)
 }
 
-/// A context of an admitted request that learns if the request never gets to the service.
+/// A request context that is notified if the server refuses the request after admission.
 package protocol HTTPAdmittedContext: Sendable {
     /// The server itself refuses the request, with this status: its body is too large or too slow.
     func refused(status: Int)

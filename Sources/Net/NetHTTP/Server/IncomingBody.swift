@@ -10,7 +10,7 @@ final class IncomingBody {
     private let shared: ServerShared
     private var share: BodyShare
     private var isDropped = false
-    /// Called when the decision comes later than the request's end.
+    /// Called once, when the service has admitted or refused the request.
     var onDecision: (() -> Void)?
     /// The buffer of a body that the service reads while it arrives; otherwise nil.
     private let stream: BodyBuffer?
@@ -56,7 +56,7 @@ final class IncomingBody {
         onDecision?()
     }
 
-    /// Takes more bytes; nil without a fault.
+    /// Appends bytes to the body. Returns a fault if the body exceeds the size limit, and otherwise nil.
     func append(_ more: ByteBuffer) -> RequestFault? {
         if isDropped { return nil }
         if let stream {

@@ -78,8 +78,8 @@ final class ServerConnection {
     }
 }
 
-/// Ends a phase that lasts too long. One scheduled task a connection that re-arms itself lazily, since scheduling and
-/// cancelling a timer per request costs more than a small request. Confined to its event loop.
+/// A timeout for the current phase of a connection. It keeps one scheduled task and re-arms it lazily, because
+/// scheduling and cancelling a timer for each request would cost more than a small request. Confined to its event loop.
 final class PhaseTimer {
     private var deadline: NIODeadline?
     private var isScheduled = false
