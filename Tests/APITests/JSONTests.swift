@@ -7,6 +7,14 @@ import Testing
         #expect(try JSON.parse(text).text == text)
     }
 
+    @Test func `a number has an exponent only where Go writes one`() {
+        let rows: [(Double, String)] = [
+            (9e18, "9000000000000000000"), (-9.3e18, "-9300000000000000000"), (1.25e20, "125000000000000000000"),
+            (1e21, "1e+21"), (1.5e-5, "0.000015"), (-1e-6, "-0.000001"), (1e-7, "1e-7"), (0.5, "0.5")
+        ]
+        for (number, text) in rows { #expect(JSON.double(number).text == text) }
+    }
+
     @Test func `integers keep 64 bits`() throws {
         #expect(try JSON.parse("9223372036854775807") == .int(.max))
         #expect(try JSON.parse("-9223372036854775808") == .int(.min))

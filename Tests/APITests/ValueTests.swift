@@ -17,6 +17,9 @@ import Testing
     @Test(arguments: ["", "abc", "1.5.5", "1x", "1mm", "Ki", "1 Gi", "--1", "1e", "0x10", "1Kii"])
     func `a malformed quantity is refused`(text: String) { #expect(Quantity(text) == nil) }
 
+    @Test(arguments: ["1e-9223372036854775808", "1E9223372036854775807", "1e-9223372036854775809"])
+    func `an exponent at the end of the integers is refused`(text: String) { #expect(Quantity(text) == nil) }
+
     @Test func `amounts compare, add and round up`() throws {
         let half = try #require(Quantity("500m"))
         #expect(half + half == Quantity(1))

@@ -79,8 +79,8 @@ package enum JSONWriter {
         }
     }
 
-    /// Writes a whole number below 9e18 as an integer, and any other finite number in its shortest form. An exponent
-    /// has no leading zero, as in Go. NaN and infinity become `null`.
+    /// Writes a whole number below 9e18 as an integer, and any other finite number with its shortest digits. As in Go,
+    /// only numbers below 1e-6 or from 1e21 have an exponent, without a leading zero. NaN and infinity become `null`.
     static func write(_ value: Double, into out: inout [UInt8]) {
         guard value.isFinite else {
             out.append(contentsOf: StaticBytes.null)
@@ -91,7 +91,18 @@ package enum JSONWriter {
             return
         }
         let text = value.description.replacing("e-0", with: "e-")
-        out.append(contentsOf: text.utf8)
+        out.append(contentsOf: withoutExponent(text).utf8)
+    }
+
+    /// Turns `9.3e+18` and `1.5e-5` into plain digits, and returns numbers outside 1e-6..<1e21 unchanged.
+    private static func withoutExponent(_ text: String) -> String {
+        let parts = text.split(separator: "e")
+        guard parts.count == 2, let power = Int(parts[1]), (-6...20).contains(power) else { return text }
+        let sign = text.hasPrefix("-") ? "-" : ""
+        let digits = String(parts[0].filter(\.isNumber))
+        if power < 0 { return "\(sign)0.\(String(repeating: "0", count: -power - 1))\(digits)" }
+        guard digits.count <= power + 1 else { return text }
+        return sign + digits + String(repeating: "0", count: power + 1 - digits.count)
     }
 
     /// Writes a string with quotes and escapes.

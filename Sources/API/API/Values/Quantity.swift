@@ -137,7 +137,7 @@ extension Quantity {
         let name = String(decoding: letters, as: UTF8.self)
         let number = String(decoding: bytes[letters.endIndex...], as: UTF8.self)
         if name == "e" || name == "E", !rest.isEmpty || isSigned {
-            guard let power = Int(number), abs(power) <= 10_000 else { throw .suffix }
+            guard let power = Int(number), power.magnitude <= 10_000 else { throw .suffix }
             return Suffix(power: power, format: .exponent)
         }
         guard number.isEmpty else { throw .suffix }
