@@ -20,6 +20,18 @@ import Testing
         #expect(!program.reads("y"))
     }
 
+    @Test func `strings and map keys are equal only if their code points are`() throws {
+        let (one, other) = ("'a\u{301}\u{323}'", "'a\u{323}\u{301}'")
+        #expect(try value("\(one) == \(other)") == "false")
+        #expect(try value("\(one) in {\(other): 1}") == "false")
+        #expect(try value("\(one) in {\(one): 1}") == "true")
+    }
+
+    @Test(arguments: ["-9223372036854775808:00", "00:-9223372036854775808"])
+    func `a time zone with the smallest integer is unknown`(_ zone: String) {
+        #expect(throws: (any Error).self) { try value("timestamp('2026-01-01T00:00:00Z').getHours('\(zone)')") }
+    }
+
     @Test func `a result of another type than asked for is refused`() {
         #expect { try kubernetes.compile("1 + 1", returning: [.bool]) } throws: { error in
             (error as? CELCompileError)?.detail == "must evaluate to bool but got int"

@@ -21,7 +21,8 @@ enum TimeZones {
         for part in parts where Int64(part) == nil {
             throw CELFailure("strconv.Atoi: parsing \"\(part)\": invalid syntax")
         }
-        guard let hours = Int64(parts[0]), let minutes = Int64(parts[1]), abs(hours) < 100, abs(minutes) < 100 else {
+        guard let hours = Int64(parts[0]), let minutes = Int64(parts[1]), max(hours.magnitude, minutes.magnitude) < 100
+        else {
             throw CELFailure("unknown time zone \(text)")
         }
         return (hours * 60 + (text.hasPrefix("-") ? -minutes : minutes)) * 60

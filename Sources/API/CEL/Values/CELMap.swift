@@ -34,6 +34,17 @@ enum CELKey: Hashable, Sendable {
     case large(UInt64)
     case string(String)
 
+    /// Compares strings by their bytes, since Swift treats different encodings of one character as equal.
+    static func == (left: CELKey, right: CELKey) -> Bool {
+        switch (left, right) {
+        case (.bool(let a), .bool(let b)): a == b
+        case (.int(let a), .int(let b)): a == b
+        case (.large(let a), .large(let b)): a == b
+        case (.string(let a), .string(let b)): a.utf8.count == b.utf8.count && a.utf8.elementsEqual(b.utf8)
+        default: false
+        }
+    }
+
     /// The map key for a value; nil if the value cannot be a key.
     init?(_ value: CELValue) {
         switch value {

@@ -45,7 +45,7 @@ enum Comparison {
         case (.string(let a), .string(let b)):
             guard a.utf8.count == b.utf8.count else { return false }
             try budget.take(a.utf8.count >> 4)
-            return a == b
+            return a.utf8.elementsEqual(b.utf8)
         case (.int(let a), .int(let b)): return a == b
         case (.bool(let a), .bool(let b)): return a == b
         case (.null, .null): return true
