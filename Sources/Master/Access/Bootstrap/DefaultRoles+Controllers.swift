@@ -187,8 +187,8 @@ extension DefaultRoles {
           create,update | core | configmaps
           create,update,patch | core,events.k8s.io | events
         ClusterRole system:controller:validatingadmissionpolicy-status-controller
-          get,list,watch | admissionregistration.k8s.io | 
-          get,patch,update | admissionregistration.k8s.io | 
+          get,list,watch | admissionregistration.k8s.io | validatingadmissionpolicies
+          get,patch,update | admissionregistration.k8s.io | validatingadmissionpolicies/status
           create,update,patch | core,events.k8s.io | events
         ClusterRole system:controller:legacy-service-account-token-cleaner
           get | core | configmaps | kube-apiserver-legacy-service-account-token-tracking
