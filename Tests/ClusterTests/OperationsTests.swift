@@ -177,12 +177,14 @@ import Testing
         #expect(troubles.first?.remedy != nil)
     }
 
-    @Test func `a lost majority, a silent master and one that ran for a year are told`() {
+    @Test func `a lost majority, a silent master and one that ran for ten years are told`() {
         let without = "etcd_server_has_leader 0\nprocess_start_time_seconds 1.7e+09\n"
         let lost = Diagnosis.masters([master("m1", without), master("m2", nil), master("m3", nil)], now: 1.7e9)
         #expect(lost.filter { $0.subject == "leader" }.first?.trouble?.contains("m2, m3") == true)
         #expect(lost.filter { $0.trouble?.contains("does not answer") == true }.count == 2)
-        let old = Diagnosis.masters([master("m1", Self.healthy)], now: 1.7e9 + 340 * 86_400)
+        let young = Diagnosis.masters([master("m1", Self.healthy)], now: 1.7e9 + 400 * 86_400)
+        #expect(young.allSatisfy { $0.trouble == nil })
+        let old = Diagnosis.masters([master("m1", Self.healthy)], now: 1.7e9 + 3625 * 86_400)
         #expect(old.first?.trouble?.contains("in 25 days") == true)
     }
 

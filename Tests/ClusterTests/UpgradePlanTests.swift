@@ -54,7 +54,7 @@ import Testing
             MasterFacts(name: "m2", host: "10.0.0.2")
         ]
         var plan = try plan(cluster)
-        plan.findings = Diagnosis.masters(masters, now: 1.7e9 + 340 * Self.day)
+        plan.findings = Diagnosis.masters(masters, now: 1.7e9 + 3625 * Self.day)
         #expect(plan.findings.count == 3)
         #expect(plan.problems.map(\.subject) == ["master m2"])
         #expect(plan.text.contains("Not now. Solve this first:"))

@@ -65,7 +65,9 @@ package enum ServicePlace: Sendable {
 
 package enum Diagnosis {
     /// The uptime in days after which a master is reported as needing a restart to renew its certificates.
-    static let masterDaysMax = 330.0
+    static let masterDaysMax = masterCertificateDays - 35
+    /// The lifetime of the certificates that a master issues for itself at its start.
+    static let masterCertificateDays = 3650.0
     static let authorityDaysMin = 180.0
     static let namesMax = 5
     private static let day = 86_400.0
@@ -123,9 +125,9 @@ package enum Diagnosis {
         }
         found += stored
         if let started = metrics["process_start_time_seconds"], now - started > masterDaysMax * day {
+            let left = Int(masterCertificateDays - (now - started) / day)
             var finding = Finding(
-                subject, "its certificates end a year after its start, in \(Int(365 - (now - started) / day)) days",
-                remedy: restart)
+                subject, "its certificates end ten years after its start, in \(left) days", remedy: restart)
             finding.allowsUpgrade = true
             found.append(finding)
         }
