@@ -63,7 +63,13 @@ private struct CloudRound {
         given.withLock { $0 = taken }
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
         // A provider that does not answer is asked again in the next round.
-        do throws(CloudError) { _ = try await provider.ensureRoutes(routes) } catch { return all }
+        do throws(CloudError) {
+            _ = try await provider.ensureRoutes(routes)
+        } catch {
+            // One call covers all routes, so one node gets the event.
+            guard let node = nodes.min(by: { $0.name < $1.name }) else { return all }
+            all.merge(await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)"))
+        }
         return all
     }
 
@@ -72,8 +78,13 @@ private struct CloudRound {
             let answer = try await provider.instance(node: node.name, providerID: node.providerID)
             return await leader.perform(CloudPlan.node(node, answer))
         } catch {
-            return Performed()  // the next round asks again
+            // The next round asks again.
+            return await warn(node, "FailedToGetInstance", "Could not get the instance from the provider: \(error)")
         }
+    }
+
+    private func warn(_ node: NodeView, _ reason: String, _ message: String) async -> Performed {
+        await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
     private func balance(_ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]) async -> Performed {
