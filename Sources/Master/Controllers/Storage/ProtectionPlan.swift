@@ -5,7 +5,7 @@ import API
 enum ProtectionPlan {
     static func claim(_ claim: JSON, pods: [PodView]) -> [Change] {
         let isUsed = pods.contains { pod in
-            // Only scheduled pods can have the volume mounted. A finished pod that is being deleted does not protect
+            // Only scheduled pods can have the volume mounted. A pod that is shut down does not protect
             // its own ephemeral claims.
             guard !pod.nodeName.isEmpty else { return false }
             return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.made.contains(claim.name))
@@ -49,9 +49,4 @@ enum ProtectionPlan {
         changed["metadata", "finalizers"] = rest.isEmpty ? JSON?.none : .array(rest.map { .string($0) })
         return [.update(resource, changed)]
     }
-}
-
-extension PodView {
-    /// Whether the pod has terminated and only its API object remains.
-    var isShutDown: Bool { isBeingDeleted && deletionTime <= 0 || (isBeingDeleted && isFinished) }
 }

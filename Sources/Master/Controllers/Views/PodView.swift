@@ -51,7 +51,8 @@ package final class PodView: Sendable {
     /// The node that the pod's node affinity selects by name, as for a DaemonSet's pod; "" if there is none.
     package let affinityNode: String
     package let isBeingDeleted: Bool
-    let deletionTime: Int64
+    /// Whether the kubelet has finished with the pod or it was deleted by force, so that only its object remains.
+    package let isShutDown: Bool
     package let finalizers: [String]
     package let createdAt: Int64
     /// The time at which the pod was scheduled, or its creation time if it has no PodScheduled condition.
@@ -96,7 +97,7 @@ package final class PodView: Sendable {
         nodeName = spec["nodeName"]?.string ?? ""
         affinityNode = Self.affinityNode(spec)
         isBeingDeleted = tree.isBeingDeleted
-        deletionTime = Timestamp.milliseconds(tree["metadata", "deletionTimestamp"]?.string ?? "") ?? 0
+        isShutDown = tree.isBeingDeleted && tree["metadata", "deletionGracePeriodSeconds"]?.int == 0
         finalizers = tree.finalizers
         createdAt = tree.createdAt
         let placed = status["conditions"]?.elements.first { $0["type"]?.string == "PodScheduled" }
