@@ -93,6 +93,26 @@ struct DeploymentTests {
         #expect(stage.events == ["Scaled up replica set \(set.name) from 0 to 3"])
     }
 
+    @Test func `the largest revision number stays the largest`() throws {
+        var stage = Stage(deployment: deployment(2))
+        for _ in 0..<4 { _ = stage.round() }
+        let (name, key) = (try #require(stage.sets.keys.first), "deployment.kubernetes.io/revision")
+        stage.sets[name]?["metadata", "annotations", key] = "9223372036854775807"
+        stage.deployment["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
+        _ = stage.round()
+        #expect(stage.sets.values.map { $0.annotations[key] } == ["9223372036854775807", "9223372036854775807"])
+    }
+
+    @Test func `a deleted pod is shut down only when its grace period is 0`() {
+        var deleted = pod("a", on: "n1", status: ["phase": "Succeeded"])
+        deleted["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        deleted["metadata", "deletionGracePeriodSeconds"] = 30
+        #expect(!PodView(deleted).isShutDown)
+        deleted["status", "phase"] = "Running"
+        deleted["metadata", "deletionGracePeriodSeconds"] = 0
+        #expect(PodView(deleted).isShutDown)
+    }
+
     @Test func `a deployment whose pods are all available reports that and changes nothing more`() {
         var stage = Stage(deployment: deployment(3))
         for _ in 0..<4 { _ = stage.round() }

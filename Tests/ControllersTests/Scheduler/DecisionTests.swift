@@ -39,6 +39,17 @@ struct DecisionTests {
         #expect(decision == .bind(node: "w2"))
     }
 
+    @Test func `an image of the largest size is scored`() {
+        let image = "r.example/a:1"
+        let nodes = [node("w1"), node("w2", cpu: "2")].map { node -> JSON in
+            var node = node
+            node["status", "images"] = [["names": [.string(image)], "sizeBytes": .int(.max)]]
+            return node
+        }
+        let spec: JSON = ["containers": [["name": "c", "image": .string(image)]]]
+        #expect(decide(pod("new", spec: spec), nodes) == .bind(node: "w1"))
+    }
+
     @Test func `refusals are counted and worded as upstream does`() {
         let tainted = node("w2", taints: [["key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"]])
         let text = message(decide(pod("big", cpu: "100"), [node("w1"), tainted]))

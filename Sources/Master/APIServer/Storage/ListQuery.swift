@@ -28,7 +28,9 @@ struct ListQuery: Sendable {
             continueToken: nil, isWatch: isWatch, allowsBookmarks: Parameter.bool(parameter("allowWatchBookmarks")),
             sendsInitialEvents: parameter("sendInitialEvents").map { Parameter.bool($0) }, timeoutSeconds: nil)
         query.limit = max(0, try Parameter.integer(parameter("limit")) ?? 0)
-        query.timeoutSeconds = try Parameter.integer(parameter("timeoutSeconds")).flatMap { $0 > 0 ? $0 : nil }
+        let timeout = try Parameter.integer(parameter("timeoutSeconds"))
+        // The limit of 68 years keeps the deadline within 64 bits of nanoseconds.
+        query.timeoutSeconds = timeout.flatMap { $0 > 0 ? min($0, 1 << 31) : nil }
         let token = parameter("continue") ?? ""
         if let cause = query.problem(hasToken: !token.isEmpty) {
             throw Status.invalid(GroupVersionKind("meta.k8s.io", "v1", "ListOptions"), "", [cause])

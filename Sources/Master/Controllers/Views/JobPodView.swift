@@ -66,7 +66,7 @@ package final class JobPodView: Sendable {
             return since
         }
         if let deletion = Timestamp.milliseconds(pod["metadata", "deletionTimestamp"]?.string ?? "") {
-            return deletion - pod.number("metadata", "deletionGracePeriodSeconds") &* 1000
+            return deletion &- pod.number("metadata", "deletionGracePeriodSeconds") &* 1000
         }
         return pod.createdAt
     }

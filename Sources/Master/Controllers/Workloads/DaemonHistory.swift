@@ -41,11 +41,12 @@ struct DaemonHistory: Sendable {
     func changes(pods: [PodView]) -> [Change] {
         if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .daemonSets, DaemonPlan.kind) }
         let highest = owned.last?.number("revision") ?? 0
-        guard let current else { return [.create(.controllerRevisions, make(highest + 1))] }
+        let next = Revision.next(after: highest)
+        guard let current else { return [.create(.controllerRevisions, make(next))] }
         var changes: [Change] = []
         if current.number("revision") < highest {
             var raised = current
-            raised["revision"] = .int(highest + 1)
+            raised["revision"] = .int(next)
             changes.append(.update(.controllerRevisions, raised))
         }
         return changes + surplus(pods)

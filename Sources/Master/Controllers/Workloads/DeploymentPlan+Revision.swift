@@ -23,7 +23,7 @@ extension DeploymentPlan {
     /// Gives the new ReplicaSet the highest revision number. With `mayCreate`, creates that ReplicaSet if it does not
     /// exist.
     mutating func syncRevision(mayCreate: Bool) {
-        let revision = (old.map(\.revision).max() ?? 0) + 1
+        let revision = Revision.next(after: old.map(\.revision).max() ?? 0)
         if var draft = new {
             annotate(&draft, revision, isNew: false)
             draft.object["spec", "minReadySeconds"] = deployment["spec", "minReadySeconds"]

@@ -15,6 +15,9 @@ enum Revision {
         "kubectl.kubernetes.io/last-applied-configuration", annotation, history, desired, most,
         "deprecated.deployment.rollback.to"
     ]
+
+    /// The next revision number. Users can write any number, so it stops at `Int64.max`.
+    static func next(after highest: Int64) -> Int64 { highest == .max ? highest : highest + 1 }
 }
 
 /// A working copy of a ReplicaSet. `original` is nil if the ReplicaSet has yet to be created.

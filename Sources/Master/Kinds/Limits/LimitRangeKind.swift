@@ -95,8 +95,9 @@ package struct LimitRangeKind: StoredKind {
 
     /// Formats a number with six decimal places, as Kubernetes prints it.
     package static func decimal(_ value: Double) -> String {
-        let millionths = Int64((min(value, 1e12) * 1e6).rounded())
+        let millionths = Int64((min(abs(value), 1e12) * 1e6).rounded())
         let rest = String(millionths % 1_000_000)
-        return "\(millionths / 1_000_000)." + String(repeating: "0", count: 6 - rest.count) + rest
+        let whole = "\(value < 0 ? "-" : "")\(millionths / 1_000_000)."
+        return whole + String(repeating: "0", count: 6 - rest.count) + rest
     }
 }

@@ -56,7 +56,12 @@ struct Scores {
     }
 
     private static func left(_ used: Int64, of room: Int64) -> Int64 {
-        used > room ? 0 : (room &- used) &* 100 / room
+        used > room || used < 0 ? 0 : (room &- used) &* 100 / room
+    }
+
+    /// The used part of a resource, from 0 to 1. A negative sum has overflowed, so it counts as full.
+    private static func part(_ used: Int64, of room: Int64) -> Double {
+        used < 0 ? 1 : min(1, Double(used) / Double(room))
     }
 
     /// Scores how much the pod evens out the node's CPU and memory utilization, from 50 to 100. A pod that changes
@@ -65,8 +70,7 @@ struct Scores {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
             let difference =
-                min(1, Double(room.usedCPU &+ cpu) / Double(room.cpu))
-                - min(1, Double(room.usedMemory &+ memory) / Double(room.memory))
+                Self.part(room.usedCPU &+ cpu, of: room.cpu) - Self.part(room.usedMemory &+ memory, of: room.memory)
             return Int64((1 - abs(difference) / 2) * 100)
         }
         return 50 + (50 + evenness(pod.requests.milliCPU, pod.requests.memory) - evenness(0, 0)) / 2
@@ -103,7 +107,7 @@ struct Scores {
             guard let holders = snapshot.images[image] else { continue }
             let share = Double(holders.count) / total
             for (i, slot) in nodes.enumerated() {
-                if let bytes = holders[slot] { sums[i] &+= Int64(Double(bytes) * share) }
+                if let bytes = holders[slot] { sums[i] &+= Int64(min(max(0, Double(bytes)), 1e15) * share) }
             }
         }
         guard sums.contains(where: { $0 > low }) else { return nil }

@@ -42,7 +42,7 @@ struct StatefulHistory: Sendable {
     /// Adopts the revisions that an earlier set of the name left, then makes the template's revision the last one.
     func changes() -> [Change] {
         if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .statefulSets, StatefulPlan.kind) }
-        let next = (revisions.last?.number("revision") ?? 0) + 1
+        let next = Revision.next(after: revisions.last?.number("revision") ?? 0)
         guard var same else { return [.create(.controllerRevisions, make(next))] }
         guard same.name != revisions.last?.name else { return [] }
         same["revision"] = .int(next)
