@@ -138,7 +138,9 @@ struct ImageUseTests {
     @Test func `names are compared as the runtime lists them`() {
         let rows = [
             ("nginx", "docker.io/library/nginx:latest"), ("r.example:5000/a/b", "r.example:5000/a/b:latest"),
-            ("r.example/a:1@sha256:00", "r.example/a@sha256:00"), ("me/app:2", "docker.io/me/app:2")
+            ("r.example/a:1@sha256:00", "r.example/a@sha256:00"), ("me/app:2", "docker.io/me/app:2"),
+            ("docker.io/nginx", "docker.io/library/nginx:latest"), ("index.docker.io/me/a:2", "docker.io/me/a:2"),
+            ("index.docker.io/nginx:1", "docker.io/library/nginx:1"), ("localhost/a:1", "localhost/a:1")
         ]
         for (name, wanted) in rows { #expect(ImageName.reference(name) == wanted) }
     }
