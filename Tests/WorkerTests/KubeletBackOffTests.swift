@@ -1,5 +1,6 @@
 // Pauses before restarts and pulls end when the user changes the image.
 import API
+import CRI
 import Pods
 import Testing
 
@@ -20,6 +21,24 @@ struct KubeletBackOffTests {
         stage.life.update(pod(image: "good"), now: stage.now)
         stage.settle()
         #expect(stage.takeLog() == ["start c#4"])
+    }
+
+    @Test func `the previous log of a container in back-off is that of its last attempt`() throws {
+        var stage = PodStage(pod(image: "bad"))
+        stage.settle()
+        for _ in 0..<3 {
+            stage.exit("c", code: 1)
+            stage.pass(seconds: 300)
+        }
+        stage.exit("c", code: 1)
+        stage.settle()
+        let life = try #require(stage.life.containers.first)
+        #expect(stage.life.lastAttempt(of: life)?.attempt == 3)
+    }
+
+    @Test func `a grace period is limited to 68 years`() {
+        let spec: JSON = ["containers": [["name": "c", "image": "i"]], "terminationGracePeriodSeconds": .int(.max)]
+        #expect(PodSpec(testPod(spec)).graceSeconds == Int64(Int32.max))
     }
 
     @Test func `a new image is pulled at once after failed pulls of another`() {

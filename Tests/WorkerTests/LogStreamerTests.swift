@@ -58,6 +58,35 @@ struct LogStreamerTests {
         }
     }
 
+    @Test func `a followed log loses no line at a rotation`() async throws {
+        try await inScratch { root in
+            let path = root + "/0.log"
+            let head = "2026-01-02T03:04:05.000000006Z stdout F "
+            try Files.write(head + "one\n", to: path)
+            let rounds = Shared(from: 0)
+            // The container writes, and its log is rotated, between two reads.
+            let isRunning: @Sendable () async -> Bool = {
+                let round = rounds.next()
+                guard round == 2 else { return round < 2 }
+                for (text, isRotated) in [(head + "two\n", true), (head + "three\n", false)] {
+                    let file = open(path, O_WRONLY | O_CREAT | O_APPEND, 0o600)
+                    _ = write(file, text, text.utf8.count)
+                    close(file)
+                    if isRotated { _ = rename(path, path + ".old") }
+                }
+                return true
+            }
+            try await whileServing { _, response in
+                var options = LogOptions()
+                options.follow = true
+                await LogStreamer(path: path, options: options, isRunning: isRunning).run(response)
+            } body: { get in
+                let answer = try await get("/")
+                #expect(String(buffer: answer.body) == "one\ntwo\nthree\n")
+            }
+        }
+    }
+
     @Test func `a link in place of a log is not followed`() async throws {
         try await inScratch { root in
             let line = "2026-01-02T03:04:05.000000006Z stdout F secret\n"

@@ -65,7 +65,7 @@ package struct ProbeExecutor: Sendable {
         switch action {
         case .exec(let command): return await exec(command, id, timeoutSeconds)
         case .sleep(let time):
-            do { try await Task.sleep(for: .seconds(max(0, time))) } catch { return .success }
+            do { try await Task.sleep(for: .seconds(min(max(0, time), 1 << 31))) } catch { return .success }
             return .success
         case .tcp(let host, let port):
             guard let number = port.resolve(in: container) else { return Self.badPort(port) }

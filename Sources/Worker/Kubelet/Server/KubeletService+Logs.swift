@@ -26,7 +26,7 @@ extension KubeletService {
         do throws(LogOptionsError) { options = try LogOptions(request, now: Clock.now()) } catch {
             return response.plain(400, error.message)
         }
-        let attempt = options.previous ? found.previousAttempt : found.current?.status
+        let attempt = options.previous ? life.lastAttempt(of: found) : found.current?.status
         guard let status = attempt, !status.logPath.isEmpty, status.state != .created else {
             if options.previous {
                 return response.plain(400, "previous terminated container \"\(container)\" in pod \"\(pod)\" not found")
@@ -43,14 +43,6 @@ extension KubeletService {
             } ?? false
         }
         await streamer.run(response)
-    }
-}
-
-extension ContainerLife {
-    /// The attempt that `--previous` shows: the one before the latest or, if there is none, the latest unless it is
-    /// created or running.
-    var previousAttempt: ContainerStatus? {
-        isRunning || current?.status.state == .created ? previous?.status : previous?.status ?? current?.status
     }
 }
 

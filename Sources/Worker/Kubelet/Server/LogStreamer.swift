@@ -31,10 +31,11 @@ package struct LogStreamer: Sendable {
         let isClosed = Atomic<Bool>(false)
         let flag = ClosedFlag(isClosed)
         response.onClose { flag.close() }
+        let file: OpenFile
         let size: Int64
         let start: Int64
         do throws(FileError) {
-            let file = try LogFile.open(path, of: container)
+            file = try LogFile.open(path, of: container)
             size = try LogFile.endOfLines(file, size: file.status?.size ?? 0)
             start =
                 try options.tailLines.map { lines throws(FileError) in
@@ -48,7 +49,7 @@ package struct LogStreamer: Sendable {
         let end = options.follow ? Int64.max : size
         var cursor = Cursor(offset: start, end: end, budget: options.limitBytes ?? .max)
         do throws(FileError) {
-            try await copy(&cursor, response, flag)
+            try await copy(file, &cursor, response, flag)
         } catch {
             // Reset the stream, which is the only way to report an error after the headers have been sent.
             return response.reset()
@@ -63,26 +64,27 @@ package struct LogStreamer: Sendable {
         var budget: Int
         /// The start of an incomplete line from the previous block.
         var rest: [UInt8] = []
-        var inode: UInt64 = 0
         var isAtLineStart = true
+
+        mutating func rewind() { (offset, rest) = (0, []) }
     }
 
     private func copy(
-        _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
+        _ first: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
     )
         async throws(FileError)
     {
+        var file = first
         while !flag.isClosed && cursor.budget > 0 {
-            // Check whether the container runs before reading, so that its last output is not missed.
+            // Check whether the container runs and whether the file was rotated before reading, so that the file's last
+            // lines are not missed.
             let goesOn = options.follow ? await isRunning() : false
-            let isMore: Bool
-            do throws(FileError) {
-                let file = try LogFile.open(path, of: container)
-                noteRotation(file, &cursor)
-                isMore = try await readAll(file, &cursor, response, flag)
-            } catch {
-                guard error.code == ENOENT && goesOn else { throw error }
-                await pause()
+            let next = try successor(of: file)
+            if let size = file.status?.size, size < cursor.offset { cursor.rewind() }
+            let isMore = try await readAll(file, &cursor, response, flag)
+            if let next {
+                file = next
+                cursor.rewind()
                 continue
             }
             if !goesOn && (!isMore || cursor.offset >= cursor.end) { return }
@@ -92,14 +94,18 @@ package struct LogStreamer: Sendable {
 
     private func pause() async { do { try await Task.sleep(for: Self.pollEvery) } catch { return } }
 
-    /// Resets the cursor if the file has been rotated or truncated, so that the new file is read from its start.
-    private func noteRotation(_ file: OpenFile, _ cursor: inout Cursor) {
-        guard let found = file.status else { return }
-        if cursor.inode != 0 && (found.inode != cursor.inode || found.size < cursor.offset) {
-            cursor.offset = 0
-            cursor.rest = []
+    /// The file that replaced a followed file in a rotation. It is nil while the new file is missing or empty, because
+    /// the runtime may still write to the old one.
+    private func successor(of file: OpenFile) throws(FileError) -> OpenFile? {
+        guard options.follow else { return nil }
+        do throws(FileError) {
+            let named = try LogFile.open(path, of: container)
+            guard let found = named.status, found.size > 0, found.inode != file.status?.inode else { return nil }
+            return named
+        } catch {
+            guard error.code == ENOENT else { throw error }
+            return nil
         }
-        cursor.inode = found.inode
     }
 
     /// Sends everything up to the file's current end. Returns whether anything was read.
