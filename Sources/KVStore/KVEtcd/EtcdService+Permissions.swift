@@ -1,6 +1,7 @@
 // Enforces users' permissions. A member checks against its own state, which may be stale, so it catches up with the
 // leader and checks again before it refuses. A stale state must never permit a write: a transaction names the version
-// of the users and roles that permitted it, and the other changing calls catch up before they are checked.
+// of the users and roles that permitted it, and the other changing calls catch up before they are checked. Only the
+// grant and the renewal of a lease do not, because they touch no key.
 import KVCore
 import KVReplica
 import NIOCore

@@ -220,7 +220,8 @@ extension HTTP2Connection {
         stream.isInputEnded = isLast
         if bytes.readableBytes > 0 { stream.handler?.received(bytes) }
         if isLast { endInput(of: stream) }
-        if stream.handler?.wantsInput == true { stream.resumeInput() }
+        // Held bytes shrink the connection's window, which can make an update for earlier bytes due.
+        if stream.handler?.wantsInput == true { stream.resumeInput() } else { refillWindows(by: 0, of: nil) }
     }
 
     private func receiveReset(_ head: HTTP2FrameHead) throws {

@@ -143,6 +143,16 @@ struct HTTP2ConnectionTests {
         #expect(try wire.frames().contains { $0.type == 8 && $0.stream == 1 && $0.body == number(65_536) })
     }
 
+    @Test func `consumed bytes are returned when a held body has used up the connection's window`() throws {
+        let wire = try Wire(streamWindow: 100)
+        let piece = [UInt8](repeating: 1, count: 10_000)
+        _ = try wire.open(1, hasBody: true)
+        for _ in 0..<4 { try wire.send(0, 0, 1, piece) }
+        try wire.open(3, hasBody: true).wantsInput = false
+        for _ in 0..<6 { try wire.send(0, 0, 3, piece) }
+        #expect(try wire.frames().filter { $0.stream == 0 }.map(\.body) == [number(40_000)])
+    }
+
     @Test func `the rest of an answered request is refused only on demand`() throws {
         let wire = try Wire(streamWindow: 100)
         let request = try wire.open(1, hasBody: true)
