@@ -1,4 +1,4 @@
-// The laws about things that only one may have (ordinals, volumes, addresses), about deletions, and about Services.
+// The laws about things that only one may have (ordinals, volumes, addresses), deletions, conditions and Services.
 import API
 import KVCore
 
@@ -75,6 +75,13 @@ extension Laws {
         if truth.object(uid: uid)?.isBeingDeleted == false { return "its owner exists" }
         guard let orphaned = orphanedAt[uid], createdAt[object.uid] ?? .max < orphaned else { return nil }
         return "its owner was deleted with the policy Orphan"
+    }
+
+    func checkConditions(_ write: Write) {
+        guard write.resource == .pods, write.writer.role == .kubelet, let pod = write.new,
+            write.old?.has("DisruptionTarget") == true, !pod.has("DisruptionTarget")
+        else { return }
+        broken(.foreignCondition, about: pod.name, "\(pod.name) loses its condition DisruptionTarget")
     }
 
     func checkEndpoints() {

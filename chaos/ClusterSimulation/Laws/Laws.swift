@@ -11,6 +11,7 @@ enum Law: String, CaseIterable, Sendable {
     case oneWriter = "no volume has writers on two nodes"
     case oneAddress = "no address is given twice"
     case ownership = "nothing is deleted that has an owner or a finalizer"
+    case foreignCondition = "no kubelet removes a condition that another part gave to a pod"
     case deadEndpoint = "no Service sends to a dead pod for longer than promised"
     case settles = "a calm cluster becomes what its objects ask for"
     case rests = "a settled cluster writes nothing and no loop works in vain"
@@ -72,6 +73,7 @@ final class Laws: @unchecked Sendable {
         checkPlacement(write)
         checkAddresses(write)
         checkOwnership(write)
+        checkConditions(write)
         noteAbandoned(write)
     }
 

@@ -72,12 +72,14 @@ struct SimulationCommand: ParsableCommand {
         trial.storyLines = 40
         let verdict = try trial.start(in: search.world).finish()
         let steps = trial.script.steps.map { String($0.number) }
-        say("\nThe shortest run found has \(steps.count) steps:\n\n\(verdict.story)\n\nBroken: \(verdict.text)")
+        // A process that crashes tells no story.
+        let story = verdict.story.isEmpty ? trial.script.steps.map(\.line).joined(separator: "\n") : verdict.story
+        let length = steps.count == 1 ? "1 step" : "\(steps.count) steps"
+        say("\nThe shortest run found has \(length):\n\n\(story)\n\nBroken: \(verdict.text)")
         let planted = mistake.map { " --mistake \($0.rawValue)" } ?? ""
         let longer = rounds > 1 ? " --rounds \(rounds)" : ""
-        say(
-            "Replay: tern-sim --seed \(trial.seed)\(longer)\(planted) --steps \(steps.joined(separator: ",")) --story 200"
-        )
+        let kept = steps.isEmpty ? "''" : steps.joined(separator: ",")
+        say("Replay: tern-sim --seed \(trial.seed)\(longer)\(planted) --steps \(kept) --story 200")
     }
 
     /// Swift orders dictionaries differently in each process, unless this variable is set when the process starts.

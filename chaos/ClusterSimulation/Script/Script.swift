@@ -1,5 +1,6 @@
 // Draws the steps of a run from its seed, before the run starts. Each seed uses only a few apps, kinds of actions and
-// kinds of faults, so that rare combinations occur often. Most faults begin close to an action.
+// kinds of faults, so that rare combinations occur often. Most faults begin close to an action. Most rounds also
+// have a `Scene`.
 import API
 
 struct Script {
@@ -17,17 +18,23 @@ struct Script {
     /// `kept`: the numbers of the steps that remain; nil: all.
     init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil) {
         self.rounds = rounds
-        var chance = Chance(seed)
-        for round in 0..<rounds { steps += Self.round(round, &chance) }
+        var (chance, sceneChance) = (Chance(seed), Chance(~seed))
+        for round in 0..<rounds {
+            let plot = Scene(seed: seed, round: round)?.plot(round: round, &sceneChance)
+            let random = Self.round(round, without: plot?.app, &chance)
+            steps += (random + (plot?.steps ?? [])).sorted { $0.time < $1.time }
+        }
         for i in steps.indices { steps[i].number = i }
         if let kept { steps.removeAll { !kept.contains($0.number) } }
     }
 
-    private static func round(_ round: Int, _ chance: inout Chance) -> [Step] {
+    /// `deployed`: the app that the scene deploys, at a time that matters to it.
+    private static func round(_ round: Int, without deployed: App?, _ chance: inout Chance) -> [Step] {
         let apps = chance.some(1...3, of: App.allCases + [.web, .db])
         let actions = chance.some(2...6, of: actions), faults = chance.some(1...5, of: faults)
         var steps = apps.map { Step(round: round, time: chance.number(0...3000), content: .action(.deploy($0))) }
         var times = steps.map(\.time)
+        if let index = apps.firstIndex(where: { $0 == deployed }) { steps.remove(at: index) }
         for _ in 0..<chance.number(4...14) {
             let time =
                 chance.happens(percent: 30)
@@ -47,7 +54,7 @@ struct Script {
             steps.append(Step(round: round, time: time, content: .fault(fault, lasts: lasts)))
             if chance.happens(percent: 50) { times.append(time + chance.number(0...lasts)) }
         }
-        return steps.sorted { $0.time < $1.time }
+        return steps
     }
 
     private static func node(_ chance: inout Chance) -> Int { chance.index(below: nodeCount) }

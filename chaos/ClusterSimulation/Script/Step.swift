@@ -23,7 +23,7 @@ enum Action: Sendable {
     /// Deletes the Node object, whether its machine runs or not.
     case deleteNode(Int)
     case deleteNamespace
-    /// Two users ask for the same cluster IP and node port, through different masters.
+    /// Two users ask for the same cluster IP or the same node port, through different masters.
     case claimAddress
 }
 
@@ -34,6 +34,27 @@ enum MasterRole: String, CaseIterable, Sendable {
     case followers = "both followers"
 }
 
+/// A kind of write of the controllers or the scheduler.
+enum LoopWrite: String, CaseIterable, Sendable {
+    case podCreation = "creates a pod"
+    case podDeletion = "deletes a pod"
+    case binding = "binds a pod"
+    case podPatch = "patches a pod"
+    case otherCreation = "creates a ReplicaSet, an EndpointSlice or an attachment"
+
+    func matches(_ request: Request) -> Bool {
+        switch self {
+        case .podCreation: request.createsPod
+        case .podDeletion: request.verb == .delete && request.resource == .pods
+        case .binding: request.subresource == "binding"
+        case .podPatch: request.verb == .patch && request.resource == .pods
+        case .otherCreation:
+            request.verb == .create
+                && [.replicaSets, .endpointSlices, AttachedVolume.attachments].contains(request.resource)
+        }
+    }
+}
+
 enum Fault: Sendable {
     /// The process is killed after this many further writes of the controllers and the scheduler.
     case kill(MasterRole, afterWrites: Int)
@@ -42,6 +63,8 @@ enum Fault: Sendable {
     case stall(MasterRole)
     /// The disks of a majority hang, so nothing commits. It begins after this many further writes of the loops.
     case holdCommits(afterWrites: Int)
+    /// The same, and it begins with the next write of this kind, whose outcome is therefore unknown to its loop.
+    case holdWrite(LoopWrite)
     /// Leadership moves although every master is well.
     case election
     /// The watches of one kind deliver nothing to the master's loops.
@@ -81,9 +104,13 @@ struct Step: Sendable {
     var time: Milliseconds
     var content: Content
 
+    var line: String { "step \(number), \(secondsText(time)) into round \(round + 1): \(text)" }
+
     var text: String {
         switch content {
         case .action(let action): action.text
+        case .fault(.election, _): Fault.election.text
+        case .fault(.runtimeForgets(let node), _): Fault.runtimeForgets(node: node).text
         case .fault(let fault, let lasts): "\(fault.text), for \(secondsText(lasts))"
         }
     }
@@ -123,6 +150,7 @@ extension Fault {
         case .cutOff(let role): "\(role.rawValue): cut off from the other masters"
         case .stall(let role): "\(role.rawValue): the disk hangs"
         case .holdCommits(let writes): "the disks of a majority hang after \(writes) further writes of the loops"
+        case .holdWrite(let write): "the disks of a majority hang when a loop \(write.rawValue)"
         case .election: "leadership moves"
         case .lag(let role, let resource): "\(role.rawValue): the watch of \(resource.resource) lags"
         case .masterClock(let role, let ahead): "\(role.rawValue): the clock is off by \(secondsText(ahead))"

@@ -135,6 +135,7 @@ final class KubeletProcess: @unchecked Sendable {
         case .startContainer(_, let attempt, let sandbox):
             return runtime.start(context.spec.containers[0], of: context.pod, attempt: attempt, in: sandbox)
         case .killContainer(let name, let id, _, _):
+            if world.mistake == .killOfLostContainerNeverEnds, runtime.container(id) == nil { return .none }
             runtime.end(id, code: 143)
             return .containerKilled(name: name, id: id, runtime.container(id)?.seen)
         case .removeContainer(let name, let id):

@@ -20,7 +20,7 @@ final class MasterProcess: @unchecked Sendable {
     var delivered: [GroupVersionResource: String] = [:]
     /// Called after each write of the loops.
     var loopWrote: () -> Void = {}
-    private let world: World
+    let world: World
     private var loops: (controllers: ControllerGroup, scheduler: SchedulerLoop)?
 
     init(_ world: World, on machine: Machine) {

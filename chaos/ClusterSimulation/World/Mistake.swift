@@ -6,13 +6,13 @@ import KVCore
 enum Mistake: String, CaseIterable, Sendable {
     // Tern had these.
     case newLeaderTrustsOldCaches, orphansAreCollected, kubeletIgnoresForeignConditions, endpointsOutliveService
-    case jobEndsBeforeItsStart, unknownOutcomeCountsAsFailure
+    case jobEndsBeforeItsStart, unknownOutcomeCountsAsFailure, kubeletReplacesConditions, leaseRetryOverflows
+    case newNodeGetsNoLease, newNodeGetsNoVolumes, daemonIgnoresOrphanedRevisions, killOfLostContainerNeverEnds
     // Leadership and caches.
-    case formerLeaderGoesOn, noExpectations, collectorTrustsCache, storeIgnoresGuards
+    case formerLeaderGoesOn, noExpectations, collectorTrustsCache, storeIgnoresGuards, portsAreNotReserved
     // Controllers.
     case rolloutIgnoresSurge, jobKeepsFinalizers, jobPodsAreUntracked, budgetAllowsTooMany, deletionIsForced
-    case finalizersAreStripped, rangeIsReused, volumeSeemsShared, silentNodeStaysReady, statusNeverMatches
-    case daemonMissesDeletions
+    case finalizersAreStripped, volumeSeemsShared, silentNodeStaysReady, statusNeverMatches, daemonMissesDeletions
     // The scheduler and the kubelet.
     case schedulerIgnoresRequests, schedulerIgnoresTaints, schedulerIgnoresAffinity, kubeletMissesDeletions
 
@@ -24,9 +24,12 @@ enum Mistake: String, CaseIterable, Sendable {
             .podCount
         case .orphansAreCollected, .collectorTrustsCache, .finalizersAreStripped: .ownership
         case .kubeletIgnoresForeignConditions, .endpointsOutliveService, .jobEndsBeforeItsStart, .daemonMissesDeletions,
-            .kubeletMissesDeletions:
+            .kubeletMissesDeletions, .newNodeGetsNoLease, .newNodeGetsNoVolumes, .daemonIgnoresOrphanedRevisions,
+            .killOfLostContainerNeverEnds:
             .settles
-        case .storeIgnoresGuards, .rangeIsReused: .oneAddress
+        case .storeIgnoresGuards, .portsAreNotReserved: .oneAddress
+        case .kubeletReplacesConditions: .foreignCondition
+        case .leaseRetryOverflows: .noCrash
         case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
         case .budgetAllowsTooMany: .budget
         case .deletionIsForced: .oneOrdinal
@@ -40,7 +43,9 @@ enum Mistake: String, CaseIterable, Sendable {
     /// The part that makes it.
     var role: Writer.Role {
         switch self {
-        case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions: .kubelet
+        case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions, .kubeletReplacesConditions,
+            .leaseRetryOverflows, .newNodeGetsNoLease, .killOfLostContainerNeverEnds:
+            .kubelet
         case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity: .scheduler
         default: .controllers
         }
@@ -55,7 +60,10 @@ enum Mistake: String, CaseIterable, Sendable {
             (strip.verb, strip.body) = (.patch, ["metadata": ["finalizers": []]])
             _ = await route.send(strip)
         }
-        switch await route.send(altered(request)) {
+        if repeatsForEver(request) { await pause(500) }
+        let reply = await route.send(altered(request))
+        if self == .leaseRetryOverflows, request.resource == .leases { countRenewal(reply, in: world) }
+        switch reply {
         case .failure(let error):
             guard self == .unknownOutcomeCountsAsFailure, error.code == 504 else { return .failure(error) }
             return .failure(Status.internalError("nothing was written"))
@@ -66,10 +74,34 @@ enum Mistake: String, CaseIterable, Sendable {
         }
     }
 
+    /// Such requests are slowed down, because a loop without a pause would make the run take minutes.
+    private func repeatsForEver(_ request: Request) -> Bool {
+        switch self {
+        case .statusNeverMatches: request.resource == .replicaSets && request.subresource == "status"
+        case .daemonIgnoresOrphanedRevisions: request.resource == .controllerRevisions && request.verb == .get
+        default: false
+        }
+    }
+
+    /// A pause of 200 ms in nanoseconds that doubles after each failure overflows at the 36th.
+    private func countRenewal(_ reply: Reply, in world: World) {
+        let machine = Writer.current.machine
+        guard case .failure = reply else { return world.failedRenewals[machine] = nil }
+        world.failedRenewals[machine, default: 0] += 1
+        precondition(world.failedRenewals[machine, default: 0] < 36, "the pause between renewals overflows")
+    }
+
     /// An answer to a request that does not reach the server.
     private func invented(for request: Request, _ route: any Route, _ world: World) -> Reply? {
         let nothing = Reply.success(Answer(list: ObjectList(items: [], resourceVersion: "0")))
+        func isNew(node name: String) -> Bool {
+            world.truth.get(.nodes, name).flatMap { world.laws.createdAt[$0.uid] } ?? 0 > world.bootRevision
+        }
         switch (self, request.verb) {
+        case (.newNodeGetsNoLease, _) where request.resource == .leases && isNew(node: Writer.current.machine):
+            return .failure(Status.notFound(.leases, request.name))
+        case (.newNodeGetsNoVolumes, .create) where request.resource == AttachedVolume.attachments:
+            return isNew(node: request.body.nodeName) ? nothing : nil
         case (.newLeaderTrustsOldCaches, .bookmarks): return nothing
         case (.orphansAreCollected, .list) where request.namespace != nil && request.listing == ListOptions():
             return world.truth.get(.namespaces, App.namespace)?.isBeingDeleted == true ? nil : nothing
@@ -94,10 +126,10 @@ enum Mistake: String, CaseIterable, Sendable {
         case .budgetAllowsTooMany where request.resource == .podDisruptionBudgets && request.verb == .update:
             request.body["status", "disruptionsAllowed"] = .int(Int64(given.body.number("status", "currentHealthy")))
         case .deletionIsForced where request.resource == .pods: request.deletion.gracePeriodSeconds = 0
-        case .rangeIsReused where request.body["spec", "podCIDR"] != nil && request.verb == .patch:
-            (request.body["spec", "podCIDR"], request.body["spec", "podCIDRs"]) = ("10.244.0.0/24", ["10.244.0.0/24"])
+        case .kubeletReplacesConditions where request.resource == .pods && request.verb == .patch:
+            let conditions = given.body["status", "conditions"]?.elements ?? []
+            request.body["status", "conditions"] = .array(conditions.filter { $0["type"] != "DisruptionTarget" })
         case .statusNeverMatches where request.resource == .replicaSets && request.subresource == "status":
-            request.body["status", "fullyLabeledReplicas"] = .int(timeline.chance.number(0...1))
             request.body["status", "terminatingReplicas"] = .int(timeline.now)
         default: break
         }
@@ -107,10 +139,14 @@ enum Mistake: String, CaseIterable, Sendable {
     /// The transaction that the store executes.
     func altered(_ txn: Txn) -> Txn {
         var txn = txn
-        let isService = txn.compares.contains {
-            String(decoding: $0.range.lower.bytes, as: UTF8.self).contains("/first")
+        func has(_ key: Key, _ part: String) -> Bool { String(decoding: key.bytes, as: UTF8.self).contains(part) }
+        switch self {
+        case .storeIgnoresGuards where txn.compares.contains(where: { has($0.range.lower, "/first") }):
+            txn.compares = []
+        case .portsAreNotReserved:
+            txn.success.removeAll { if case .put(let put) = $0 { has(put.key, "/nodeport/") } else { false } }
+        default: break
         }
-        if self == .storeIgnoresGuards, isService { txn.compares = [] }
         return txn
     }
 
@@ -121,10 +157,14 @@ enum Mistake: String, CaseIterable, Sendable {
         switch event {
         case .added(let object): .added(shown(object, of: resource))
         case .modified(let object):
-            self == .kubeletMissesDeletions && object.isBeingDeleted ? nil : .modified(shown(object, of: resource))
-        case .deleted(let object): self == .daemonMissesDeletions && object.ownerKind == "DaemonSet" ? nil : event
+            object.isBeingDeleted && missesDeletion(of: object) ? nil : .modified(shown(object, of: resource))
+        case .deleted(let object): self == .daemonMissesDeletions && missesDeletion(of: object) ? nil : event
         case .bookmark: event
         }
+    }
+
+    private func missesDeletion(of object: JSON) -> Bool {
+        self == .kubeletMissesDeletions || (self == .daemonMissesDeletions && object.ownerKind == "DaemonSet")
     }
 
     private func shown(_ given: JSON, of resource: GroupVersionResource) -> JSON {
@@ -133,6 +173,9 @@ enum Mistake: String, CaseIterable, Sendable {
         case (.kubeletIgnoresForeignConditions, .pods): object["metadata", "resourceVersion"] = ""
         case (.rolloutIgnoresSurge, .deployments) where object["spec", "strategy", "rollingUpdate"] != nil:
             object["spec", "strategy", "rollingUpdate", "maxSurge"] = "100%"
+        case (.daemonIgnoresOrphanedRevisions, .controllerRevisions)
+        where object.ownerUID == nil && object.app == App.agent.name:
+            object["metadata", "labels"] = nil
         case (.volumeSeemsShared, .persistentVolumes):
             object["spec", "accessModes"] = ["ReadWriteOnce", "ReadWriteMany"]
         case (.schedulerIgnoresRequests, .pods): object["spec", "containers"] = [["name": "main"]]

@@ -11,6 +11,7 @@ struct InnerRoute: Route {
     let fence: Term?
 
     func send(_ request: Request) async -> Reply {
+        master.world.loopSends(request)
         let reply = await master.serve(request, as: .loopback, fence: fence)
         if request.isWrite, request.resource != .leases, request.resource != .events { master.loopWrote() }
         return reply

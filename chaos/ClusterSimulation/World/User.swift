@@ -156,10 +156,12 @@ struct User: Sendable {
     }
 
     private func claimAddress() async {
-        await withTaskGroup(of: Void.self) { group in
+        var spec: JSON = ["clusterIP": "10.96.7.7", "ports": [["port": 80]]]
+        if timeline.chance.happens(percent: 50) {
+            spec = ["type": "NodePort", "ports": [["port": 80, "nodePort": 30777]]]
+        }
+        await withTaskGroup(of: Void.self) { [spec] group in
             for name in ["first", "second"] {
-                var spec: JSON = ["type": "NodePort", "clusterIP": "10.96.7.7"]
-                spec["ports"] = [["port": 80, "nodePort": 30777]]
                 let service = JSON.manifest(.services, "Service", name, spec: spec)
                 group.addTask { _ = await User(world).create(.services, service) }
             }

@@ -11,6 +11,7 @@ extension World {
             await after(loopWrites: writes) { [log] in log.isHeld = true }
             await pause(lasts - Self.triggerMax)
             log.isHeld = false
+        case .holdWrite(let write): await hold(write, for: lasts)
         case .election: log.depose()
         case .lag(let role, let resource):
             await change(role, for: lasts) { master, isOn in
@@ -69,6 +70,19 @@ extension World {
         await pause(Self.triggerMax)
         if left > 0 { begin() }
         left = 0
+    }
+
+    private func hold(_ write: LoopWrite, for time: Milliseconds) async {
+        loopSends = { [self] request in
+            guard write.matches(request) else { return }
+            story.tell("the disks hang from this request on: \(request.text)")
+            log.isHeld = true
+            loopSends = { _ in }
+        }
+        await pause(Self.triggerMax)
+        loopSends = { _ in }
+        await pause(time - Self.triggerMax)
+        log.isHeld = false
     }
 
     private func kill(_ role: MasterRole, afterWrites writes: Int, for time: Milliseconds) async {

@@ -26,6 +26,12 @@ final class World: @unchecked Sendable {
     private(set) lazy var laws = Laws(truth, workers, story)
     var lossyNetworks = 0
     var hangingWebhooks = 0
+    /// Called before each request of the loops of any master.
+    var loopSends: (Request) -> Void = { _ in }
+    /// The number of lease writes in a row that have failed, by machine. Only a planted mistake counts them.
+    var failedRenewals: [String: Int] = [:]
+    /// The last revision before the script.
+    private(set) var bootRevision: Int64 = 0
     /// A digest of every write and its time.
     private(set) var trace = Hash64()
 
@@ -52,6 +58,7 @@ final class World: @unchecked Sendable {
             Task { await tick() }
             await pause(5000)
         }
+        bootRevision = log.revision.rawValue
     }
 
     private func committed(_ commit: Commit, by writer: Writer) {
