@@ -7,6 +7,8 @@ enum Scene: CaseIterable {
     case lateSuccessor
     /// A write of a loop times out, and commits after the loop has tried again.
     case unknownOutcome
+    /// The outcome of a binding is unknown, while another pod waits for the same room.
+    case contestedRoom
     /// The leader's clock is wrong while an app starts, and right when it ends.
     case wrongClockAtStart
     /// An app is deleted, and deployed again, before the leader has seen all its dependents.
@@ -15,7 +17,7 @@ enum Scene: CaseIterable {
     case lossDuringKill
     /// Pods with volumes come to Nodes that were deleted and registered again.
     case nodesRegisterAgain
-    /// A node cannot reach the masters for minutes.
+    /// A node cannot reach the masters for minutes, and the leader's clock may jump meanwhile.
     case longAbsence
     /// Users evict the pods under a budget twice, while the leader sees pods late.
     case evictionRush
@@ -35,7 +37,7 @@ enum Scene: CaseIterable {
         }
     }
 
-    /// The scenes take turns, so any ten seeds in a row have each of them. nil: the round has only random steps.
+    /// The scenes take turns, so a dozen seeds in a row have each of them. nil: the round has only random steps.
     init?(seed: UInt64, round: Int) {
         let turns: [Scene?] = Self.allCases + [.unknownOutcome, nil]
         guard let scene = turns[(Int(seed % UInt64(turns.count)) + round) % turns.count] else { return nil }
@@ -48,7 +50,9 @@ enum Scene: CaseIterable {
         case .unknownOutcome: [.web, .plain, .batch, .indexed, .agent, .spread, .heavy, .files, .db]
         case .wrongClockAtStart: [.batch, .batch, .indexed, .timer, .web, .agent]
         case .briefOwner: [.agent, .agent, .web, .db, .plain, .batch]
-        case .lossDuringKill, .longAbsence: [.web, .db, .cache, .files, .agent]
+        case .lossDuringKill: [.web, .db, .cache, .files, .agent]
+        case .longAbsence: [.files, .files, .files, .web, .db, .agent]
+        case .contestedRoom: [.heavy]
         case .nodesRegisterAgain: [.files, .db]
         case .evictionRush: [.web]
         }
@@ -72,6 +76,9 @@ enum Scene: CaseIterable {
             let time = Self.change(&plot, at: [start, later], &chance)
             let write = chance.happens(percent: 40) ? .podCreation : chance.pick(LoopWrite.allCases)
             plot.add(.holdWrite(write), at: time - 50, lasts: chance.number(24_000...2 * Script.lagMax))
+        case .contestedRoom:
+            plot.add(.holdWrite(.binding), at: later - 50, lasts: chance.number(11_000...2 * Script.lagMax))
+            plot.add(.scale(app, 5), at: later)
         case .wrongClockAtStart:
             let ahead: Milliseconds = chance.pick([3_600_000, 3_600_000, 3_600_000, -3_600_000])
             plot.add(.masterClock(.leader, ahead: ahead), at: start - 200, lasts: chance.number(1000...6000))
@@ -89,6 +96,8 @@ enum Scene: CaseIterable {
             plot.add(.deletePod(app, pod: 0), at: later)
         case .longAbsence:
             plot.add(.cutOffNode(chance.index(below: 3)), at: later, lasts: chance.number(100_000...180_000))
+            let jump = Fault.masterClock(.leader, ahead: chance.pick([600_000, -600_000]))
+            plot.add(jump, at: later + chance.number(0...40_000), lasts: chance.number(2000...Script.lagMax))
         case .evictionRush:
             plot.add(.lag(.leader, .pods), at: later + chance.number(-200...1000), lasts: chance.number(300...5000))
             for _ in 0..<2 { plot.add(.evict(app), at: later + chance.number(0...300)) }
