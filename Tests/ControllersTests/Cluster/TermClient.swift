@@ -1,14 +1,23 @@
 // A client that writes for one term of a leader only. The real store refuses the writes of past terms by their fence; a
-// store with one peer stays in its first term, so this client refuses them.
+// store with one peer stays in its first term, so this client refuses them. It can also let a write time out.
 import API
 import APIServer
 import Synchronization
 import TestSupport
+import Testing
 
 final class TermClient: ObjectClient {
     private struct State {
         var isOver = false
         var writes = 0
+        var timesOut: (resource: GroupVersionResource, subresource: String?)?
+        /// The write that timed out.
+        var late: LateWrite?
+    }
+    private struct LateWrite {
+        var resource: GroupVersionResource
+        var run: @Sendable () async throws -> Void
+        var task: Task<Void, any Error>?
     }
     private let base: InProcessClient
     private let state = Mutex(State())
@@ -19,6 +28,32 @@ final class TermClient: ObjectClient {
     func end() async throws {
         state.withLock { $0.isOver = true }
         try await eventually("the writes end") { state.withLock { $0.writes == 0 } }
+    }
+
+    /// The next creation or deletion of this kind gets the answer 504. As in an ordered log, it commits before the next
+    /// such write, or before the next patch of a lease.
+    func timeOutNextWrite(of resource: GroupVersionResource, subresource: String? = nil) {
+        state.withLock { $0.timesOut = (resource, subresource) }
+    }
+
+    private func timeOutOrKeepOrder(
+        _ resource: GroupVersionResource, _ subresource: String?, _ run: @escaping @Sendable () async throws -> Void
+    ) async throws(StatusError) {
+        let isChosen = state.withLock { state in
+            guard let chosen = state.timesOut, chosen == (resource, subresource) else { return false }
+            (state.timesOut, state.late) = (nil, LateWrite(resource: resource, run: run))
+            return true
+        }
+        if isChosen { throw Status.timeout("the write may still be executed") }
+        if state.withLock({ $0.late?.resource == resource }) { await commitLateWrite() }
+    }
+
+    private func commitLateWrite() async {
+        let task = state.withLock { state in
+            if let late = state.late, late.task == nil { state.late?.task = Task { try await late.run() } }
+            return state.late?.task
+        }
+        do { try await task?.value } catch { Issue.record(error) }
     }
 
     private func write<T: Sendable>(
@@ -58,7 +93,10 @@ final class TermClient: ObjectClient {
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        try await write { () async throws(StatusError) in
+        try await timeOutOrKeepOrder(resource, subresource) { [base] in
+            _ = try await base.create(resource, namespace: namespace, name: name, subresource: subresource, object)
+        }
+        return try await write { () async throws(StatusError) in
             try await base.create(resource, namespace: namespace, name: name, subresource: subresource, object)
         }
     }
@@ -75,7 +113,8 @@ final class TermClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        try await write { () async throws(StatusError) in
+        if resource == .leases { await commitLateWrite() }
+        return try await write { () async throws(StatusError) in
             try await base.patch(
                 resource, namespace: namespace, name: name, subresource: subresource, type: type, patch)
         }
@@ -84,6 +123,9 @@ final class TermClient: ObjectClient {
     func delete(
         _ resource: GroupVersionResource, namespace: String?, name: String, _ options: DeleteOptions
     ) async throws(StatusError) {
+        try await timeOutOrKeepOrder(resource, nil) { [base] in
+            try await base.delete(resource, namespace: namespace, name: name, options)
+        }
         try await write { () async throws(StatusError) in
             try await base.delete(resource, namespace: namespace, name: name, options)
         }

@@ -36,13 +36,13 @@ private func place(_ name: String, attached: [String] = [], inUse: [String] = []
 struct AttachPlanTests {
     private func plan(
         _ attachments: [JSON] = [], of volume: JSON = volume(), driver: JSON? = nil, pods: [JSON] = [], nodes: [JSON],
-        now: Int64 = epoch
+        silences: [String: Int64] = [:]
     ) -> [Change] {
         let named = Dictionary(uniqueKeysWithValues: nodes.map { ($0.name, $0) })
         return AttachPlan.changes(
             AttachWorld(
                 volume: volume, driver: driver, attachments: attachments, pods: pods.map { PodView($0) }, nodes: named,
-                now: now))
+                silences: silences))
     }
 
     @Test func `a volume is attached to the node of its pod, which learns when that is done`() throws {
@@ -82,11 +82,37 @@ struct AttachPlanTests {
         silent["status", "conditions"] = [
             ["type": "Ready", "status": "Unknown", "lastTransitionTime": .string(Timestamp.seconds(epoch))]
         ]
-        #expect(plan([attachment("w1")], nodes: [silent], now: epoch + 359_000).summaries == ["again 1000"])
-        #expect(plan([attachment("w1")], nodes: [silent], now: epoch + 360_000).count == 2)
+        #expect(plan([attachment("w1")], nodes: [silent], silences: ["w1": 359_000]).summaries == ["again 1000"])
+        #expect(plan([attachment("w1")], nodes: [silent], silences: ["w1": 360_000]).count == 2)
+        let back = place("w1", attached: [key], inUse: [key])
+        #expect(plan([attachment("w1")], nodes: [back], silences: ["w1": 360_000]).summaries == ["again 1000"])
         silent["spec", "taints"] = [["key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"]]
         #expect(plan([attachment("w1")], nodes: [silent]).count == 2)
         #expect(plan([attachment("w1")], nodes: []).summaries == ["delete volumeattachments \(attachment("w1").name)"])
+    }
+
+    @Test func `a time in the status of a node does not make the node lost, because a wrong clock may have written it`() {
+        var silent = place("w1", attached: [key], inUse: [key])
+        silent["status", "conditions"] = [
+            ["type": "Ready", "status": "Unknown", "lastTransitionTime": "2000-01-01T00:00:00Z"]
+        ]
+        #expect(plan([attachment("w1")], nodes: [silent]).summaries == ["again 1000"])
+    }
+
+    @Test func `the silence of a node begins anew after each heartbeat`() {
+        var nodes = SilentNodes()
+        var silent = node("w1", ready: "Unknown")
+        nodes.see(NodeView(silent), as: "w1", now: 1000)
+        nodes.see(NodeView(silent), as: "w1", now: 2000)
+        #expect(nodes.silence(of: "w1", now: 5000) == 4000)
+        silent["status", "conditions"] = [["type": "Ready", "status": "Unknown", "lastHeartbeatTime": "h2"]]
+        nodes.see(NodeView(silent), as: "w1", now: 6000)
+        #expect(nodes.silence(of: "w1", now: 7000) == 1000)
+        for other in [NodeView(node("w1")), nil] {
+            nodes.see(NodeView(silent), as: "w1", now: 8000)
+            nodes.see(other, as: "w1", now: 9000)
+            #expect(nodes.silence(of: "w1", now: 10_000) == 0)
+        }
     }
 
     @Test func `a volume for one node waits until the other node has given it back`() {
@@ -141,11 +167,35 @@ struct AttachClusterTests {
         await cluster.stop()
     }
 
-    private func walk(_ cluster: LoopsCluster) async throws {
-        let client = cluster.client
+    @Test func `a pod gets its volume when its Node is registered after it`() async throws {
+        let cluster = try await LoopsCluster()
+        do {
+            try await cluster.join("w2")
+            try await makePod(cluster, on: "w1")
+            // After these changes, only the new Node can bring the volume into the queue.
+            let caches = cluster.controllers.caches
+            try await cluster.until("the claim is bound") {
+                caches.storage.claims.get("default/c")?["status", "phase"] == "Bound"
+            }
+            try await cluster.renewals(10, of: "w2")
+            let before = try await cluster.client.list(AttachedVolume.attachments, namespace: nil, ListOptions())
+            #expect(before.items.isEmpty)
+            try await cluster.join("w1")
+            try await cluster.wait("attachment asked for") {
+                try await cluster.client.get(AttachedVolume.attachments, namespace: nil, name: attachment("w1").name)
+            }
+        } catch {
+            await cluster.stop()
+            throw error
+        }
+        await cluster.stop()
+    }
+
+    /// `node`: "" leaves the choice to the scheduler.
+    private func makePod(_ cluster: LoopsCluster, on node: String = "") async throws {
         var bound = volume()
         bound["spec", "storageClassName"] = "external"
-        _ = try await client.create(.persistentVolumes, namespace: nil, bound)
+        _ = try await cluster.client.create(.persistentVolumes, namespace: nil, bound)
         _ = try await cluster.make(
             .persistentVolumeClaims,
             [
@@ -161,9 +211,15 @@ struct AttachClusterTests {
                 "apiVersion": "v1", "kind": "Pod", "metadata": ["name": "p"],
                 "spec": [
                     "containers": [["name": "c", "image": "web:1"]], "terminationGracePeriodSeconds": 1,
-                    "volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "c"]]]
+                    "volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "c"]]],
+                    "nodeName": .string(node)
                 ]
             ])
+    }
+
+    private func walk(_ cluster: LoopsCluster) async throws {
+        let client = cluster.client
+        try await makePod(cluster)
         let name = attachment("w1").name
         try await cluster.wait("attachment asked for") {
             try await client.get(AttachedVolume.attachments, namespace: nil, name: name)
