@@ -24,22 +24,35 @@ struct Binding: Sendable {
         self.now = now
     }
 
+    /// A binding that timed out may still commit, so the pod must keep its room. It is sent again until the answer is
+    /// certain: the log is ordered, so that answer comes after the outcome of the earlier attempts.
     func bind(to node: String) async -> Outcome {
         let binding: JSON = [
             "apiVersion": "v1", "kind": "Binding",
             "metadata": ["name": .string(pod.name), "namespace": .string(pod.namespace), "uid": .string(pod.uid)],
             "target": ["apiVersion": "v1", "kind": "Node", "name": .string(node)]
         ]
-        do throws(StatusError) {
-            _ = try await client.create(
-                .pods, namespace: pod.namespace, name: pod.name, subresource: "binding", binding)
-        } catch {
+        var isInDoubt = false
+        while let error = await send(binding) {
             if error.isNotFound { return .gone }
+            // The pod has a node or is being deleted, which the cache will show.
+            if isInDoubt && error.isConflict { break }
             recordEvent(warning: true, "FailedScheduling", "running Bind plugin \"DefaultBinder\": \(error.message)")
-            return .failed
+            guard error.code == 504 else { return .failed }
+            isInDoubt = true
         }
         recordEvent("Scheduled", "Successfully assigned \(pod.namespace)/\(pod.name) to \(node)")
         return .done
+    }
+
+    private func send(_ binding: JSON) async -> StatusError? {
+        do throws(StatusError) {
+            _ = try await client.create(
+                .pods, namespace: pod.namespace, name: pod.name, subresource: "binding", binding)
+            return nil
+        } catch {
+            return error
+        }
     }
 
     /// Reports a scheduling error. The pod is retried after its back-off.

@@ -139,7 +139,7 @@ package struct SchedulerCore: Sendable {
         return displaced
     }
 
-    /// The binding was refused or its outcome is not known: the pod is tried again.
+    /// The binding was refused: the pod is tried again.
     package mutating func bindingFailed(_ pod: SchedulingPod, now: Int64) {
         guard assumed[pod.key] == pod.uid else { return }
         assumed[pod.key] = nil

@@ -91,7 +91,7 @@ struct AttachPlanTests {
         #expect(plan([attachment("w1")], nodes: []).summaries == ["delete volumeattachments \(attachment("w1").name)"])
     }
 
-    @Test func `a time in the status of a node does not make the node lost, because a wrong clock may have written it`() {
+    @Test func `an old time in the status of a silent node does not make the node lost`() {
         var silent = place("w1", attached: [key], inUse: [key])
         silent["status", "conditions"] = [
             ["type": "Ready", "status": "Unknown", "lastTransitionTime": "2000-01-01T00:00:00Z"]
@@ -191,8 +191,8 @@ struct AttachClusterTests {
         await cluster.stop()
     }
 
-    /// `node`: "" leaves the choice to the scheduler.
-    private func makePod(_ cluster: LoopsCluster, on node: String = "") async throws {
+    /// `node`: nil leaves the choice to the scheduler.
+    private func makePod(_ cluster: LoopsCluster, on node: String? = nil) async throws {
         var bound = volume()
         bound["spec", "storageClassName"] = "external"
         _ = try await cluster.client.create(.persistentVolumes, namespace: nil, bound)
@@ -205,16 +205,15 @@ struct AttachClusterTests {
                     "storageClassName": "external", "volumeName": "pv"
                 ]
             ])
-        _ = try await cluster.make(
-            .pods,
-            [
-                "apiVersion": "v1", "kind": "Pod", "metadata": ["name": "p"],
-                "spec": [
-                    "containers": [["name": "c", "image": "web:1"]], "terminationGracePeriodSeconds": 1,
-                    "volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "c"]]],
-                    "nodeName": .string(node)
-                ]
-            ])
+        var user: JSON = [
+            "apiVersion": "v1", "kind": "Pod", "metadata": ["name": "p"],
+            "spec": [
+                "containers": [["name": "c", "image": "web:1"]], "terminationGracePeriodSeconds": 1,
+                "volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "c"]]]
+            ]
+        ]
+        if let node { user["spec", "nodeName"] = .string(node) }
+        _ = try await cluster.make(.pods, user)
     }
 
     private func walk(_ cluster: LoopsCluster) async throws {

@@ -16,8 +16,8 @@ package struct Performed: Sendable {
         package var change: Change
         package var error: StatusError
 
-        /// A creation timed out, so its outcome is unknown.
-        var isCreationInDoubt: Bool { if case .create = change { error.code == 504 } else { false } }
+        /// The write timed out, so its outcome is unknown.
+        var isInDoubt: Bool { error.code == 504 }
     }
 
     mutating func merge(_ other: Performed) {
@@ -123,7 +123,7 @@ package struct ActingLeader: Sendable {
             let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
             guard let failure else { return await client.bringUpToDate(copies) }
             // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
-            guard failure.error.code == 504 else { return }
+            guard failure.isInDoubt else { return }
         }
     }
 

@@ -101,8 +101,8 @@ package final class Loop: Sendable {
         guard open.allSatisfy({ caches.isMet($0) }) else { return finish(key, Performed(again: 5), term) }
         state.withLock { if $0.term == term { $0.expectations.met(for: key) } }
         let performed = await work(key, leader)
-        // The object may still be created. A plan that does not see it would create a second one.
-        if performed.failures.contains(where: \.isCreationInDoubt) { await leader.settleWrites(caches.copies) }
+        // The write may still commit. A plan that does not see it could create or delete a second pod.
+        if performed.failures.contains(where: \.isInDoubt) { await leader.settleWrites(caches.copies) }
         finish(key, performed, term)
     }
 

@@ -5,20 +5,24 @@ import API
 struct AttachLoop: ControllerArea {
     private let caches: Caches
     private let volumes: Loop
+    private let silent: Shared<SilentNodes>
 
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        let shelves = caches.storage
+        let (shelves, silent) = (caches.storage, Shared(SilentNodes()))
+        self.silent = silent
         volumes = Loop(
             "attachdetach-controller", setup,
             seed: { shelves.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name) }
         ) { key, leader in
-            await Self.work(key, caches, leader)
+            await Self.work(key, caches, silent, leader)
         }
     }
 
-    private static func work(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> Performed {
+    private static func work(
+        _ key: String, _ caches: Caches, _ silent: Shared<SilentNodes>, _ leader: ActingLeader
+    ) async -> Performed {
         let shelves = caches.storage
         guard let volume = shelves.volumes.get(key), let driver = volume["spec", "csi", "driver"]?.string else {
             return Performed()
@@ -35,9 +39,12 @@ struct AttachLoop: ControllerArea {
                 if !error.isNotFound { return Performed(again: 1000) }
             }
         }
+        let silences = silent.withLock { silent in
+            nodes.mapValues { silent.silence(of: $0.name, now: SteadyTime.milliseconds) }
+        }
         let world = AttachWorld(
             volume: volume, driver: shelves.drivers.get(driver), attachments: attachments, pods: pods, nodes: nodes,
-            now: leader.now())
+            silences: silences)
         return await leader.perform(AttachPlan.changes(world))
     }
 
@@ -66,6 +73,7 @@ struct AttachLoop: ControllerArea {
             }
         }
         caches.nodes.onChange { [self] key, old, new in
+            silent.withLock { $0.see(new, as: key, now: SteadyTime.milliseconds) }
             guard old?.uid != new?.uid else { return }
             // Pods of a missing Node get no attachment; they need one when the Node is registered again.
             for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }

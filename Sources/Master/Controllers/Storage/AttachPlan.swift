@@ -14,11 +14,15 @@ package struct AttachWorld {
     package var pods: [PodView]
     /// The nodes of those pods and attachments; one that is gone is missing.
     package var nodes: [String: JSON]
-    package var now: Int64
+    /// The milliseconds for which each of them has been unreachable.
+    package var silences: [String: Int64]
 
-    package init(volume: JSON, driver: JSON?, attachments: [JSON], pods: [PodView], nodes: [String: JSON], now: Int64) {
+    package init(
+        volume: JSON, driver: JSON?, attachments: [JSON], pods: [PodView], nodes: [String: JSON],
+        silences: [String: Int64]
+    ) {
         (self.volume, self.driver, self.attachments) = (volume, driver, attachments)
-        (self.pods, self.nodes, self.now) = (pods, nodes, now)
+        (self.pods, self.nodes, self.silences) = (pods, nodes, silences)
     }
 
     /// Nodes that the plan has to know.
@@ -122,16 +126,12 @@ private struct AttachedOne {
         return changes
     }
 
-    /// Whether the node can no longer write to the volume: it is marked out of service, or has been silent for too
-    /// long. The start of the silence comes from a master's clock.
+    /// Whether the node can no longer write to the volume: it is marked out of service, or has been silent too long.
     private func isLost(_ node: JSON) -> Bool {
         let taints = node["spec", "taints"]?.elements ?? []
         if taints.contains(where: { $0["key"] == "node.kubernetes.io/out-of-service" }) { return true }
         let ready = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
-        guard ready?["status"] == "Unknown",
-            let since = Timestamp.milliseconds(ready?["lastTransitionTime"]?.string ?? "")
-        else { return false }
-        return world.now &- since >= AttachPlan.silentMilliseconds
+        return ready?["status"] == "Unknown" && world.silences[node.name] ?? 0 >= AttachPlan.silentMilliseconds
     }
 
     /// Events that tell pods on other nodes where the volume is attached.
