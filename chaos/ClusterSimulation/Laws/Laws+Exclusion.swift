@@ -63,7 +63,8 @@ extension Laws {
         }
         // Other kinds are also deleted by their own controllers.
         let isGarbage =
-            write.resource == .configMaps || (write.resource == .replicaSets && old.number("spec", "replicas") > 0)
+            [.configMaps, .persistentVolumeClaims].contains(write.resource)
+            || (write.resource == .replicaSets && old.number("spec", "replicas") > 0)
         guard isGarbage, write.beginsDeletion, truth.get(.namespaces, App.namespace)?.isBeingDeleted == false,
             let why = reasonToKeep(old)
         else { return }

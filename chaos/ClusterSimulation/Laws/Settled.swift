@@ -68,7 +68,12 @@ struct Settled {
             && pods.contains { $0.isReady && $0.nodeName != pod.nodeName && $0.claim != nil && $0.claim == pod.claim }
     }
 
-    private func isBlocked(_ pod: JSON) -> Bool { fitsNowhere(pod) || waitsForVolume(pod) }
+    /// The user's request for the claim failed.
+    private func lacksClaim(_ pod: JSON) -> Bool {
+        pod.claim == App.files.name && truth.get(.persistentVolumeClaims, App.files.name) == nil
+    }
+
+    private func isBlocked(_ pod: JSON) -> Bool { fitsNowhere(pod) || waitsForVolume(pod) || lacksClaim(pod) }
 
     private func gap(ofPod pod: JSON) -> String? {
         if pod.isFinished {

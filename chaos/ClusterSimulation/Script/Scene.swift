@@ -17,7 +17,8 @@ enum Scene: CaseIterable {
     case lossDuringKill
     /// Pods with volumes come to Nodes that were deleted and registered again.
     case nodesRegisterAgain
-    /// A node cannot reach the masters for minutes, and the leader's clock may jump meanwhile.
+    /// A node cannot reach the masters for minutes. Meanwhile a user removes a pod by force, and the leader's clock
+    /// jumps.
     case longAbsence
     /// Users evict the pods under a budget twice, while the leader sees pods late.
     case evictionRush
@@ -49,7 +50,7 @@ enum Scene: CaseIterable {
         case .lateSuccessor: [.web, .plain, .batch, .indexed, .agent, .spread, .heavy, .timer]
         case .unknownOutcome: [.web, .plain, .batch, .indexed, .agent, .spread, .heavy, .files, .db]
         case .wrongClockAtStart: [.batch, .batch, .indexed, .timer, .web, .agent]
-        case .briefOwner: [.agent, .agent, .web, .db, .plain, .batch]
+        case .briefOwner: [.agent, .agent, .agent, .web, .db, .plain, .batch]
         case .lossDuringKill: [.web, .db, .cache, .files, .agent]
         case .longAbsence: [.files, .files, .files, .web, .db, .agent]
         case .contestedRoom: [.heavy]
@@ -87,7 +88,8 @@ enum Scene: CaseIterable {
             plot.add(.lag(.leader, resource), at: start - 200, lasts: chance.number(5000...Script.lagMax))
             let time = start + chance.number(100...3000)
             plot.add(.delete(app, policy: chance.pick(["Orphan", "Orphan", "Orphan", "Foreground"])), at: time)
-            plot.add(.deploy(app), at: time + chance.number(100...8000))
+            // The first deployment may come while the old owner still exists.
+            for delay in [chance.number(100...8000), 16_000] { plot.add(.deploy(app), at: time + delay) }
         case .lossDuringKill:
             plot.add(chance.pick([.delete(app, policy: "Background"), .evict(app), .roll(app, .server)]), at: later)
             for node in 0..<3 { plot.add(.runtimeForgets(node: node), at: later + chance.number(20...1500), lasts: 0) }
@@ -97,7 +99,9 @@ enum Scene: CaseIterable {
         case .longAbsence:
             plot.add(.cutOffNode(chance.index(below: 3)), at: later, lasts: chance.number(100_000...180_000))
             let jump = Fault.masterClock(.leader, ahead: chance.pick([600_000, -600_000]))
-            plot.add(jump, at: later + chance.number(0...40_000), lasts: chance.number(2000...Script.lagMax))
+            let time = later + chance.number(8000...25_000)
+            plot.add(.forceDelete(app, pod: chance.index(below: 6)), at: time)
+            plot.add(jump, at: time + chance.number(-5000...5000), lasts: chance.number(2000...Script.lagMax))
         case .evictionRush:
             plot.add(.lag(.leader, .pods), at: later + chance.number(-200...1000), lasts: chance.number(300...5000))
             for _ in 0..<2 { plot.add(.evict(app), at: later + chance.number(0...300)) }

@@ -12,12 +12,13 @@ struct Script {
 
     private typealias Draw<Value> = (inout Chance, App) -> Value
 
+    let seed: UInt64
     let rounds: Int
     private(set) var steps: [Step] = []
 
     /// `kept`: the numbers of the steps that remain; nil: all.
     init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil) {
-        self.rounds = rounds
+        (self.seed, self.rounds) = (seed, rounds)
         var (chance, sceneChance) = (Chance(seed), Chance(~seed))
         for round in 0..<rounds {
             let plot = Scene(seed: seed, round: round)?.plot(round: round, &sceneChance)

@@ -95,8 +95,14 @@ final class World: @unchecked Sendable {
     func play(_ script: Script) {
         finish { [self] in
             for round in 0..<script.rounds {
+                let began = timeline.now
                 await withTaskGroup(of: Void.self) { group in
-                    for step in script.steps where step.round == round { group.addTask { await self.perform(step) } }
+                    for step in script.steps where step.round == round {
+                        await pause(began + step.time - timeline.now)
+                        // Each step begins new random choices, so that leaving out other steps changes it less.
+                        timeline.chance = Chance(mix64(script.seed) &+ UInt64(step.number))
+                        group.addTask { await self.perform(step) }
+                    }
                 }
                 await settle()
             }
@@ -104,7 +110,6 @@ final class World: @unchecked Sendable {
     }
 
     private func perform(_ step: Step) async {
-        await pause(step.time)
         story.tell("step \(step.number): \(step.text)", isStep: true)
         switch step.content {
         case .action(let action): await User(self).perform(action)
