@@ -8,6 +8,7 @@ enum Mistake: String, CaseIterable, Sendable {
     case newLeaderTrustsOldCaches, orphansAreCollected, kubeletIgnoresForeignConditions, endpointsOutliveService
     case jobEndsBeforeItsStart, unknownOutcomeCountsAsFailure, kubeletReplacesConditions, leaseRetryOverflows
     case newNodeGetsNoLease, newNodeGetsNoVolumes, daemonIgnoresOrphanedRevisions, killOfLostContainerNeverEnds
+    case lateBindingLosesRoom, wallClockEndsAttachment
     // Leadership and caches.
     case formerLeaderGoesOn, noExpectations, collectorTrustsCache, storeIgnoresGuards, portsAreNotReserved
     // Controllers.
@@ -33,10 +34,11 @@ enum Mistake: String, CaseIterable, Sendable {
         case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
         case .budgetAllowsTooMany: .budget
         case .deletionIsForced: .oneOrdinal
-        case .volumeSeemsShared: .oneWriter
+        case .volumeSeemsShared, .wallClockEndsAttachment: .oneWriter
         case .silentNodeStaysReady: .deadEndpoint
         case .statusNeverMatches: .rests
-        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity: .placement
+        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity, .lateBindingLosesRoom:
+            .placement
         }
     }
 
@@ -46,7 +48,8 @@ enum Mistake: String, CaseIterable, Sendable {
         case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions, .kubeletReplacesConditions,
             .leaseRetryOverflows, .newNodeGetsNoLease, .killOfLostContainerNeverEnds:
             .kubelet
-        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity: .scheduler
+        case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity, .lateBindingLosesRoom:
+            .scheduler
         default: .controllers
         }
     }
@@ -65,13 +68,25 @@ enum Mistake: String, CaseIterable, Sendable {
         if self == .leaseRetryOverflows, request.resource == .leases { countRenewal(reply, in: world) }
         switch reply {
         case .failure(let error):
-            guard self == .unknownOutcomeCountsAsFailure, error.code == 504 else { return .failure(error) }
+            let isSure = [.unknownOutcomeCountsAsFailure, .lateBindingLosesRoom].contains(self)
+            guard isSure, error.code == 504 else { return .failure(error) }
             return .failure(Status.internalError("nothing was written"))
         case .success(var answer):
             if self == .noExpectations, request.createsPod { answer.object["metadata", "resourceVersion"] = "1" }
+            if self == .wallClockEndsAttachment, request.verb == .get, Self.seemsLost(answer.object) {
+                answer.object["spec", "taints"] = [["key": "node.kubernetes.io/out-of-service"]]
+            }
             answer.list.items = answer.list.items.map { shown($0, of: request.resource) }
             return .success(answer)
         }
+    }
+
+    /// Whether a Node has been unreachable for six minutes, by the time in its status and this machine's wall clock.
+    private static func seemsLost(_ node: JSON) -> Bool {
+        guard let ready = node.condition("Ready"), ready["status"] == "Unknown",
+            let since = Timestamp.milliseconds(ready["lastTransitionTime"]?.string ?? "")
+        else { return false }
+        return Int64(Timestamp.nowSeconds() * 1000) - since >= 360_000
     }
 
     /// Such requests are slowed down, because a loop without a pause would make the run take minutes.
