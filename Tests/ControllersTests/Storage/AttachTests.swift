@@ -173,9 +173,9 @@ struct AttachClusterTests {
             try await cluster.join("w2")
             try await makePod(cluster, on: "w1")
             // After these changes, only the new Node can bring the volume into the queue.
-            let caches = cluster.controllers.caches
             try await cluster.until("the claim is bound") {
-                caches.storage.claims.get("default/c")?["status", "phase"] == "Bound"
+                let claim = try await cluster.client.get(.persistentVolumeClaims, namespace: "default", name: "c")
+                return claim["status", "phase"] == "Bound"
             }
             try await cluster.renewals(10, of: "w2")
             let before = try await cluster.client.list(AttachedVolume.attachments, namespace: nil, ListOptions())
