@@ -51,7 +51,7 @@ final class KubeletProcess: @unchecked Sendable {
             }
             await lease.keep { agent.nodeUID }
         }
-        let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe]
+        let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe, removeLeftovers]
         tasks = parts.map { worker.machine.start($0) }
     }
 
@@ -81,6 +81,17 @@ final class KubeletProcess: @unchecked Sendable {
             lookedAt = Clock.steady()
             step { $0.observe(seen, epochs: epochs, now: $1) }
             await pause(1000)
+        }
+    }
+
+    /// Stands in for `Housekeeping`: frees the volumes of pods that were removed while no kubelet ran.
+    private func removeLeftovers() async {
+        while isAlive {
+            let (known, seen) = (pods.epochs, runtime.seen)
+            runtime.mounts = runtime.mounts.filter { uid, _ in
+                known[uid] != nil || seen[uid] != nil || world.truth.object(uid: uid) != nil
+            }
+            await pause(30_000)
         }
     }
 

@@ -23,7 +23,8 @@ struct Link: RequestClient {
     let route: any Route
 
     func send(_ request: Request) async -> Reply {
-        world.laws.sent(request, by: writer)
+        // The tasks of a killed master run on for a while, without any effect.
+        if (route as? InnerRoute)?.master.store.isStopped != true { world.laws.sent(request, by: writer) }
         return await Writer.$current.withValue(writer) {
             guard let mistake = world.mistake, mistake.role == writer.role else { return await route.send(request) }
             return await mistake.send(request, through: route, in: world)
