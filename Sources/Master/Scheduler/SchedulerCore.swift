@@ -140,7 +140,7 @@ package struct SchedulerCore: Sendable {
         return displaced
     }
 
-    /// Requeues the pod with a back-off after its binding failed or had an unknown outcome.
+    /// The binding was refused: the pod is tried again.
     package mutating func bindingFailed(_ pod: SchedulingPod, now: Int64) {
         guard assumed[pod.key] == pod.uid else { return }
         assumed[pod.key] = nil

@@ -26,6 +26,12 @@ final class World: @unchecked Sendable {
     private(set) lazy var laws = Laws(truth, workers, story)
     var lossyNetworks = 0
     var hangingWebhooks = 0
+    /// Called before each request of the loops of any master.
+    var loopSends: (Request) -> Void = { _ in }
+    /// The number of lease writes in a row that have failed, by machine. Only a planted mistake counts them.
+    var failedRenewals: [String: Int] = [:]
+    /// The last revision before the script.
+    private(set) var bootRevision: Int64 = 0
     /// A digest of every write and its time.
     private(set) var trace = Hash64()
 
@@ -52,6 +58,7 @@ final class World: @unchecked Sendable {
             Task { await tick() }
             await pause(5000)
         }
+        bootRevision = log.revision.rawValue
     }
 
     private func committed(_ commit: Commit, by writer: Writer) {
@@ -88,8 +95,14 @@ final class World: @unchecked Sendable {
     func play(_ script: Script) {
         finish { [self] in
             for round in 0..<script.rounds {
+                let began = timeline.now
                 await withTaskGroup(of: Void.self) { group in
-                    for step in script.steps where step.round == round { group.addTask { await self.perform(step) } }
+                    for step in script.steps where step.round == round {
+                        await pause(began + step.time - timeline.now)
+                        // Each step begins new random choices, so that leaving out other steps changes it less.
+                        timeline.chance = Chance(mix64(script.seed) &+ UInt64(step.number))
+                        group.addTask { await self.perform(step) }
+                    }
                 }
                 await settle()
             }
@@ -97,7 +110,6 @@ final class World: @unchecked Sendable {
     }
 
     private func perform(_ step: Step) async {
-        await pause(step.time)
         story.tell("step \(step.number): \(step.text)", isStep: true)
         switch step.content {
         case .action(let action): await User(self).perform(action)

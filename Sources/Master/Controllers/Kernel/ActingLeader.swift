@@ -17,8 +17,8 @@ package struct Performed: Sendable {
         package var change: Change
         package var error: StatusError
 
-        /// Whether this was a creation that timed out, so that the object may or may not exist.
-        var isCreationInDoubt: Bool { if case .create = change { error.code == 504 } else { false } }
+        /// The write timed out, so its outcome is unknown.
+        var isInDoubt: Bool { error.code == 504 }
     }
 
     mutating func merge(_ other: Performed) {
@@ -124,9 +124,8 @@ package struct ActingLeader: Sendable {
             let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")
             let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
             guard let failure else { return await client.bringUpToDate(copies) }
-            // Retry only after a timeout. Another error usually means that the term has ended, and the next leader
-            // waits for its own caches.
-            guard failure.error.code == 504 else { return }
+            // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
+            guard failure.isInDoubt else { return }
         }
     }
 
