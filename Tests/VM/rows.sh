@@ -50,6 +50,11 @@ try_row() { # SYSTEM FEATURE
   machine put Tests/VM/stranger.sh /opt/stranger.sh
   # Only what systemd starts on a container counts for its limit.
   machine run "${MEMORY:+systemd-run --quiet --wait --pipe --setenv=HOME=/root} sh /opt/stranger.sh $2"
+  if [ "$2" = nftables ] && [ -e /lib/systemd/system/etcd.service ]; then   # of the package etcd-server
+    machine put /lib/systemd/system/etcd.service /opt/etcd.service
+    machine put Tests/VM/etcd-unit.sh /opt/etcd-unit.sh
+    machine run "sh /opt/etcd-unit.sh"
+  fi
   case $2 in open-firewall|new-address|crio) ;; *) return 0 ;; esac
   echo "the machine loses its power, and starts again"
   machine stop

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Puts clients that Tests/ClusterTests runs into the folder $1: `helm` and `traefik`, the machine's own or conda-forge's, and `kopf`
-# with Python's official client for Kubernetes, from PyPI. Each is fetched once. For a client that cannot be had there is a line on
-# standard error; its tests are then left out.
+# Puts clients that tests run into the folder $1: `helm`, `traefik`, `coredns` and `kube-apiserver`, the machine's own or
+# conda-forge's, and `kopf` with Python's official client for Kubernetes, from PyPI. Each is fetched once. For a client that cannot
+# be had there is a line on standard error; its tests are then left out.
 set -u
 mkdir -p "$1"
 folder=$(cd "$1" && pwd)
@@ -9,17 +9,19 @@ folder=$(cd "$1" && pwd)
 works() { "$@" >/dev/null 2>&1; }
 missing() { echo "$1; its tests are left out" >&2; }
 
-# Package $2 of conda-forge has program $1.
+# Package $2 of conda-forge has program $1, which prints its version with the argument $3.
 conda() {
-  if works "$1" version || works "$folder/$1" version; then return; fi
+  if works "$1" "$3" || works "$folder/$1" "$3"; then return; fi
   if command -v micromamba >/dev/null 2>&1; then
     rm -rf "$folder/conda-$1"
     timeout 180 micromamba create -y -q -p "$folder/conda-$1" --override-channels -c conda-forge "$2" >&2 \
       && ln -sfn "conda-$1/bin/$1" "$folder/$1" || missing "$1 could not be fetched from conda-forge"
   else missing "there is no $1 on PATH, and no micromamba to fetch it from conda-forge"; fi
 }
-conda helm kubernetes-helm
-conda traefik traefik
+conda helm kubernetes-helm version
+conda traefik traefik version
+conda coredns coredns -version
+conda kube-apiserver kubernetes-server --version
 
 # An environment of its own, without a pip inside: Debian's Python cannot put one there without further packages.
 kopf() {

@@ -12,6 +12,8 @@ need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsp
 need etcdctl etcd-client; need etcd etcd-server; need docker-registry docker-registry; need dbus-daemon dbus
 ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || want="$want postgresql"
 /usr/bin/python3 -c 'import etcd3' 2>/dev/null || want="$want python3-etcd3"
+/usr/bin/python3 -c 'import etcd3gw' 2>/dev/null || want="$want python3-etcd3gw"
+/usr/bin/python3 -c 'import patroni, etcd, dns' 2>/dev/null || want="$want patroni python3-etcd python3-dnspython"
 /usr/bin/python3 -c 'import dbus, gi' 2>/dev/null || want="$want python3-dbus python3-gi"
 [ -e /usr/lib/cni/bridge ] || want="$want containernetworking-plugins"
 [ -e /usr/include/sqlite3.h ] || want="$want libsqlite3-dev"
@@ -28,7 +30,7 @@ fi
 # The real kubectl drives the cluster of Tests/ClusterTests.
 if tools=$(sh Sources/tern/Scripts/kubectl.sh .build/tools); then PATH=$(cd "$tools" && pwd):$PATH; export PATH
 else echo "the tests of the whole cluster are left out"; fi
-# So do Helm and an operator in Python.
+# So do Helm and an operator in Python. CoreDNS and kube-apiserver use the store.
 sh Sources/tern/Scripts/clients.sh .build/tools
 PATH=$PATH:$PWD/.build/tools
 # The format first: that takes seconds.

@@ -1,0 +1,127 @@
+"""Three members of `tern kv` on loopback, and the programs that a script runs on them.
+
+Each script takes the same arguments: the program `tern`, and an empty folder.
+"""
+import base64
+import http.client
+import json
+import os
+import random
+import signal
+import socket
+import subprocess
+import sys
+import time
+
+PATIENCE_SECONDS = 90
+_given = set()
+
+
+def free_port():
+    """A port below the range from which the system takes ports for outgoing connections."""
+    while True:
+        port = random.randrange(12000, 32000)
+        with socket.socket() as probe:
+            if port not in _given and probe.connect_ex(("127.0.0.1", port)) != 0:
+                _given.add(port)
+                return port
+
+
+def eventually(what, find):
+    """Returns the first true result. A server that does not answer yet counts as false."""
+    end, last = time.monotonic() + PATIENCE_SECONDS, None
+    while time.monotonic() < end:
+        try:
+            if last := find():
+                return last
+        except (OSError, http.client.HTTPException) as error:
+            last = error
+        time.sleep(0.1)
+    raise AssertionError(f"not within {PATIENCE_SECONDS} s: {what} ({last!r})")
+
+
+def ask(port, path, body=None):
+    """The status and the JSON of an answer over HTTP."""
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+    try:
+        connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body))
+        answer = connection.getresponse()
+        return answer.status, json.load(answer)
+    finally:
+        connection.close()
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+class Store:
+    """A context that ends every process that it started, and prints the ends of their logs after a failure."""
+
+    def __init__(self):
+        self.program, self.folder = sys.argv[1:3]
+        self.ports = {name: free_port() for name in "abc"}
+        self.peers = {name: f"http://127.0.0.1:{free_port()}" for name in self.ports}
+        self.urls = [f"http://127.0.0.1:{port}" for port in self.ports.values()]
+        self.processes = {}
+
+    def __enter__(self):
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
+        try:
+            for name in self.ports:
+                self._start_member(name)
+            self._wait_until_whole()
+        except BaseException as failure:
+            self.__exit__(type(failure))
+            raise
+        return self
+
+    def __exit__(self, failure, *_):
+        for name, process in self.processes.items():
+            process.kill()
+            process.wait()
+            if failure:
+                with open(f"{self.folder}/{name}.log", errors="replace") as log:
+                    print(f"--- {name}\n" + "".join(log.readlines()[-20:]))
+
+    def start(self, name, command, **options):
+        environment = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
+        with open(f"{self.folder}/{name}.log", "a") as log:
+            self.processes[name] = subprocess.Popen(
+                command, cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
+
+    def call(self, path, **body):
+        """A call that may be repeated."""
+        def answer():
+            status, found = ask(self.ports["a"], f"/v3/{path}", body)
+            return status == 200 and found
+        return eventually(f"{path} succeeds", answer)
+
+    def kill_leader(self):
+        """Kills the leader, waits until the others serve without it, and starts it again."""
+        leader = eventually("a member leads", self._leader)
+        self.processes[leader].kill()
+        self.processes[leader].wait()
+        self._wait_until_whole(but=leader)
+        self._start_member(leader)
+        self._wait_until_whole()
+
+    def _leader(self):
+        for name, port in self.ports.items():
+            status, found = ask(port, "/v3/maintenance/status", {})
+            if status == 200 and found.get("leader") == found["header"]["member_id"]:
+                return name
+        return None
+
+    def _wait_until_whole(self, but=None):
+        for name, port in self.ports.items():
+            if name != but:
+                eventually(f"member {name} serves", lambda: ask(port, "/health")[0] == 200)
+
+    def _start_member(self, name):
+        client, peer = f"http://127.0.0.1:{self.ports[name]}", self.peers[name]
+        self.start(name, [
+            self.program, "kv", "--name", name, "--data-dir", name,
+            "--listen-client-urls", client, "--advertise-client-urls", client,
+            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+            "--initial-cluster", ",".join(f"{member}={url}" for member, url in self.peers.items())])

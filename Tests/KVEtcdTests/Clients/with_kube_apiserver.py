@@ -1,0 +1,62 @@
+"""Kubernetes' own API server: its objects, watches and lists in pages outlive two leaders of the store."""
+import http.client
+import json
+import secrets
+import ssl
+import subprocess
+
+from store import PATIENCE_SECONDS, Store, eventually, free_port
+
+port, token = free_port(), secrets.token_hex()
+MAPS = "/api/v1/namespaces/default/configmaps"
+
+
+def send(method, path, body=None):
+    trust = ssl.create_default_context(cafile=f"{store.folder}/server.crt")
+    connection = http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=PATIENCE_SECONDS)
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    connection.request(method, path, body and json.dumps(body), headers)
+    return connection.getresponse()
+
+
+def create(name):
+    """An attempt without an answer from the store may have had its effect, so the next one may find the object."""
+    eventually(f"{name} exists", lambda: send("POST", MAPS, {"metadata": {"name": name}}).status in (201, 409))
+
+
+def start_server():
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test", "-keyout", "server.key",
+         "-addext", "subjectAltName=IP:127.0.0.1", "-out", "server.crt"], cwd=store.folder, check=True, capture_output=True)
+    with open(f"{store.folder}/tokens", "w") as file:
+        file.write(f"{token},admin,admin,system:masters\n")
+    store.start("kube-apiserver", [
+        "kube-apiserver", f"--etcd-servers={','.join(store.urls)}", "--bind-address=127.0.0.1", f"--secure-port={port}",
+        "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
+        "--tls-cert-file=server.crt", "--tls-private-key-file=server.key", "--token-auth-file=tokens",
+        "--service-account-issuer=test", "--service-account-key-file=server.key",
+        "--service-account-signing-key-file=server.key"])
+    eventually("the server is ready", lambda: send("GET", "/readyz").status == 200)
+
+
+with Store() as store:
+    start_server()
+    create("a")
+    create("b")
+    page = json.load(send("GET", f"{MAPS}?limit=1"))
+    watch = send("GET", f"{MAPS}?watch=true&resourceVersion={page['metadata']['resourceVersion']}")
+    for name in "cd":
+        store.kill_leader()
+        create(name)
+        event = json.loads(watch.readline())
+        assert (event["type"], event["object"]["metadata"]["name"]) == ("ADDED", name), event
+
+    rest = json.load(send("GET", f"{MAPS}?limit=9&continue={page['metadata']['continue']}"))
+    assert [item["metadata"]["name"] for item in page["items"] + rest["items"]] == ["a", "b"], rest
+    changed = {**page["items"][0], "data": {"key": "value"}}
+    assert send("PUT", f"{MAPS}/a", changed).status == 200
+    assert send("PUT", f"{MAPS}/a", {**changed, "data": {"key": "stale"}}).status == 409
+    assert send("DELETE", f"{MAPS}/a").status == 200
+    assert [json.loads(watch.readline())["type"] for _ in range(2)] == ["MODIFIED", "DELETED"]
+    assert [item["metadata"]["name"] for item in json.load(send("GET", MAPS))["items"]] == ["b", "c", "d"]
+print("passed")
