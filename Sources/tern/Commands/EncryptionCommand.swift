@@ -45,15 +45,29 @@ struct EncryptionCommand: ParsableCommand {
             return (try YAML.parse(text), KeyRing(try EncryptionConfiguration(text: text, file: file)))
         }
 
+        /// The client address of a master's store. For the development cluster the program starts again inside that
+        /// cluster's network.
+        private func storeAddress() throws -> String {
+            if let endpoint { return endpoint }
+            let master = try machine.settings(.master)
+            guard pkiDir == nil, master == nil, let layout = try Layout.unlessInstalled(.master) else {
+                return "https://\((master?["--advertise-address"] ?? "127.0.0.1").bracketed):2379"
+            }
+            try requireRoot("to enter the cluster's network")
+            try layout.enterNetwork()
+            guard let host = layout.masters.first(where: { HostProcess(layout: layout, host: $0).pid != nil }) else {
+                throw CommandFailure("no master runs: 'tern heal' starts them")
+            }
+            return "https://\(host.address.bracketed):\(layout.etcdPort)"
+        }
+
         /// All values as a master has them now.
         func stored() async throws -> SnapshotContents {
+            let member = EndpointArguments(master: try storeAddress(), identity: try identity())
             var template = Array("/tmp/tern-encryption-XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
             let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
             defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { complain("\(error)") } }
-            let address = try machine.settings(.master)?["--advertise-address"] ?? "127.0.0.1"
-            let member = EndpointArguments(
-                master: endpoint ?? "https://\(address.bracketed):2379", identity: try identity())
             try await member.saveSnapshot(to: "\(folder)/store")
             return try SnapshotContents(path: "\(folder)/store")
         }

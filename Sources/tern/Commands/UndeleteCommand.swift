@@ -61,6 +61,12 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     private func open() throws -> (ClusterAccess.Access, identity: String) {
         let master = try machine.settings(.master)
+        // The store of the development cluster cannot be reached through the gateway.
+        if pkiDir == nil, master == nil, let layout = try Layout.unlessInstalled(.master) {
+            try requireRoot("to read the cluster's identity")
+            try layout.enterNetwork()
+            return (try layout.openMasters(), layout.pki)
+        }
         var cluster = ClusterAccess()
         cluster.pkiDir = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki")
         cluster.server =
