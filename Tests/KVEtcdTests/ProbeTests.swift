@@ -3,6 +3,7 @@
 import KVEtcd
 import KVReplica
 import NetGRPC
+import Raft
 import TestSupport
 import Testing
 
@@ -25,6 +26,21 @@ import Testing
         #expect(face.get("/readyz?exclude=linearizable_read").status == 200)
         try await face.end()
         for other in others { Shell.remove(other.configuration.dataDirectory) }
+    }
+
+    @Test func `a member that waits for the other founding members answers that it is not ready`() async throws {
+        let peers = (1...3).map {
+            PeerAddress(id: PeerID(UInt64($0)), name: "m\($0)", host: "127.0.0.1", port: FreePort.take())
+        }
+        let face = try await Face(isSettled: false) { configuration in
+            configuration.id = peers[0].id
+            configuration.initialPeers = peers
+            configuration.listenPort = peers[0].port
+        }
+        #expect(face.get("/livez").status == 200)
+        let ready = face.get("/readyz")
+        #expect(ready.status == 503 && ready.body.contains("[-]linearizable_read failed: "), "\(ready)")
+        try await face.end()
     }
 
     @Test func `a member reports its version as etcd does, to GET requests only`() async throws {
