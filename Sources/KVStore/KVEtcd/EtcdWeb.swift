@@ -95,6 +95,8 @@ struct EtcdWeb: Sendable {
         guard !isLocal else { return replica.ping { error in done(error.map { EtcdStatus.status($0).message }) } }
         let status = replica.status
         guard !status.isWitness else { return done(status.leader == nil ? EtcdStatus.noLeader.message : nil) }
+        // Until its cluster starts, a member keeps reads waiting without a time limit.
+        guard status.term != .zero else { return done(EtcdStatus.noLeader.message) }
         replica.barrier { result in
             switch result {
             case .success: done(nil)
