@@ -60,7 +60,7 @@ test-install: ## install the package on three bare Debian machines, or on one: W
 test-compose: ## start the cluster of docker-compose.yml with an engine of its own; needs make build
 	@PROGRAM='$(PROGRAM)' sh Tests/Compose/run.sh
 
-test-upgrade: ## upgrade a cluster of the oldest release under load; builds that release once
+test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
 	@sh Tests/Released/upgrade.sh
 
 lint: ## check the format

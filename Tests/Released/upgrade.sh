@@ -1,5 +1,5 @@
 #!/bin/sh
-# `make test-upgrade`: builds the program of the oldest release, then runs UpgradeTests with a cluster that begins with it. The
+# `make test-upgrade`: compiles the oldest supported build, then runs UpgradeTests with a cluster that begins with it. The
 # program is built once and kept in .build/released; OLD=FILE names one that is there already.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -10,7 +10,7 @@ fail() { echo "make test-upgrade: $*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || fail "root is needed for network namespaces: run it with sudo"
 if [ ! -x "$old" ]; then
-  echo "building the program of the oldest release: 10 minutes or more, once"
+  echo "compiling the oldest supported build: 10 minutes or more, once"
   rm -rf "$work"; mkdir -p "$work"
   git clone -q --no-checkout . "$work/source"
   git -C "$work/source" checkout -q $release || fail "this clone lacks commit $release: git fetch --unshallow"

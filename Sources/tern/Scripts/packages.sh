@@ -18,9 +18,9 @@ if [ "$purpose" != compile ]; then
   [ -e /etc/ssl/certs/ca-certificates.crt ] || want="$want ca-certificates"
   [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
 fi
-if [ "$purpose" = build ]; then need nft nftables; need pkg-config pkg-config; fi
+if [ "$purpose" = build ]; then need nft nftables; fi
 if [ "$purpose" != cluster ]; then
-  need git git; need strip binutils
+  need git git; need strip binutils; need pkg-config pkg-config
   [ -e /usr/include/sqlite3.h ] || want="$want libsqlite3-dev"
   [ -e /usr/include/zlib.h ] || want="$want zlib1g-dev"
 fi
