@@ -44,7 +44,7 @@ package struct MachineFacts: Sendable, Equatable {
         facts.memoryBytes = memoryBytes()
         facts.swapBytes = memory("SwapTotal:") ?? 0
         facts.processesMax = Int64(line("/proc/sys/kernel/pid_max")) ?? facts.processesMax
-        facts.diskBytes = Disk.read(rootDirectory)?.totalBytes ?? 0
+        facts.diskBytes = Disk.read(nearest: rootDirectory)?.totalBytes ?? 0
         facts.machineID = line("/etc/machine-id")
         facts.systemUUID = line("/sys/class/dmi/id/product_uuid").nonEmpty ?? facts.machineID
         facts.bootID = line("/proc/sys/kernel/random/boot_id")
@@ -114,6 +114,14 @@ package struct Disk: Sendable, Equatable {
     package var usedPercent: Int { totalBytes > 0 ? Int(Double(totalBytes - freeBytes) * 100 / Double(totalBytes)) : 0 }
 
     package static func read(_ path: String) -> Disk? { FileSystemRoom.read(path)?.disk }
+
+    /// The disk of a directory, or of its nearest parent while the directory does not exist yet.
+    static func read(nearest path: String) -> Disk? {
+        if let disk = read(path) { return disk }
+        guard path != "/", path != "." else { return nil }
+        guard let slash = path.lastIndex(of: "/") else { return read(".") }
+        return read(nearest: slash == path.startIndex ? "/" : String(path[..<slash]))
+    }
 }
 
 /// Room on a file system in bytes and in files.
