@@ -150,6 +150,13 @@ func `a collection's verb follows the method`(_ method: String, _ watch: Bool, _
         return
     }
     #expect(shorter["metadata", "deletionGracePeriodSeconds"] == 5)
+    #expect(shorter["metadata", "deletionTimestamp"] == "1970-01-01T00:00:05Z")
+    guard case .keep(let late) = Removal().decide(marked, grace: 20, defaultPropagation: "Background", now: 25) else {
+        Issue.record("a shorter grace that is over was ignored")
+        return
+    }
+    #expect(late["metadata", "deletionTimestamp"] == "1970-01-01T00:00:25Z")
+    #expect(late["metadata", "deletionGracePeriodSeconds"] == 1)
     let foreground = Removal(DeleteOptions(propagationPolicy: "Foreground"))
     guard case .keep(let held) = foreground.decide(object, grace: 0, defaultPropagation: "Background", now: 0) else {
         Issue.record("foreground deletion removed at once")

@@ -4,6 +4,14 @@ import NetHTTP
 import Testing
 
 @Suite struct ScrapeTests {
+    @Test func `a client cannot choose the value of a label`() async throws {
+        let server = try await TestServer()
+        _ = try server.curl("GET", "/version?dryRun=chosen")
+        let page = try server.curl("GET", "/metrics").body
+        #expect(page.contains("dry_run=\"invalid\"") && !page.contains("chosen"))
+        await server.stop()
+    }
+
     /// A page has megabytes. On an event loop it would delay health checks, and workers would drop their connections.
     @Test func `metrics are rendered outside the event loops`() async throws {
         let server = try await TestServer()

@@ -46,7 +46,7 @@ struct UserProgramTests {
         try await start(members, data: "\(members.folder)/new")
         expectEnforcement(members)
         members.kill("a")
-        let recovered = members.tern("member recover --data-dir \(members.data("a")) --name a --accept-data-loss")
+        let recovered = members.tern("member recover --data-dir \(members.data("a"))/ --name a --accept-data-loss")
         #expect(!recovered.contains("[exit"), "\(recovered)")
         try await start(members)
         expectEnforcement(members)

@@ -67,6 +67,8 @@ package enum CertificateUsage: Sendable, Hashable {
     case server, client
 
     static func read(_ extensions: Certificate.Extensions) -> Set<CertificateUsage> {
+        // A certificate without the extension is valid for every purpose (RFC 5280 §4.2.1.12).
+        if extensions[oid: .X509ExtensionID.extendedKeyUsage] == nil { return [.server, .client] }
         guard let usage = readExtension({ try extensions.extendedKeyUsage }) else { return [] }
         var found: Set<CertificateUsage> = []
         for one in usage {

@@ -106,8 +106,10 @@ extension MemberCommand {
         }
 
         private func setAside() throws -> String {
+            var name = dataDir[...]
+            while name.hasSuffix("/") { name.removeLast() }
             for number in 1..<1000 {
-                let aside = "\(dataDir).before-recovery-\(number)"
+                let aside = "\(name).before-recovery-\(number)"
                 if Files.exists(aside) { continue }
                 guard rename(dataDir, aside) == 0 else {
                     throw CommandFailure("\(dataDir): \(String(cString: strerror(errno)))")

@@ -27,7 +27,7 @@ struct ClusterAccess: ParsableArguments {
 
     func open() throws -> Access {
         guard let pkiDir else { return try openHere() }
-        let identity = try ClusterIdentity(directory: pkiDir)
+        let identity = try ClusterIdentity(existing: pkiDir)
         let admin = try TLSIdentity(try identity.administratorCertificate(name: "tern-admin"))
         let tls = try ClientTLS(trustRootsPEM: identity.clusterCA.certificatePEM, identity: admin)
         var logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })

@@ -3,6 +3,12 @@ import NetHTTP
 import Testing
 
 struct MetricsTests {
+    @Test func `no label value ends its line or its quotes`() {
+        let registry = MetricsRegistry()
+        registry.counter("a_total", help: "A.", labels: ["x"]).add(1, ["a\r\nb\"\u{301}"])
+        #expect(registry.render().hasSuffix("a_total{x=\"a\r\\nb\\\"\u{301}\"} 1\n"))
+    }
+
     @Test func `a tally counts for its series, beside other additions`() {
         let registry = MetricsRegistry()
         let events = registry.counter("events_total", help: "Events.", labels: ["kind"])

@@ -52,6 +52,18 @@ struct AuthorityLimitTests {
         }
     }
 
+    @Test func `a certificate that names no purpose serves a client, as openssl makes it by default`() async throws {
+        try await withFolder { folder in
+            let bench = Bench(folder: folder)
+            guard try await bench.make("root", subject: "/CN=root", Self.authority),
+                try await bench.make("plain", by: "root", subject: "/CN=alice", "basicConstraints=CA:FALSE"),
+                try await bench.make("mail", by: "root", subject: "/CN=bob", "extendedKeyUsage=emailProtection")
+            else { return }
+            #expect(try bench.verify("plain").commonName == "alice")
+            #expect(throws: PKIError.self) { try bench.verify("mail") }
+        }
+    }
+
     @Test func `an authority signs only for the names that its own certificate permits`() async throws {
         try await withFolder { folder in
             let bench = Bench(folder: folder)

@@ -77,7 +77,7 @@ final class RequestObserver: Sendable {
         guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
         span?.end(exchange, status: status)
         let labels = Labels(exchange)
-        let dry = exchange.query("dryRun") ?? ""
+        let dry = exchange.query("dryRun").map { $0.isEmpty || $0 == "All" ? $0 : "invalid" } ?? ""
         metrics.requests.add(
             1,
             [

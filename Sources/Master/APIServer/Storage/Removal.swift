@@ -120,8 +120,11 @@ extension Removal {
             return object == stored ? .unchanged(stored) : .keep(object)
         }
         if grace < pending {
-            object["metadata", "deletionTimestamp"] = .string(Timestamp.text(now + Double(grace)))
-            object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(grace))
+            // The shorter period counts from the first deletion. If it is over already, one second remains.
+            let oldEnd = stored["metadata", "deletionTimestamp"]?.string.flatMap(Timestamp.parseSeconds) ?? now
+            let end = oldEnd - Double(pending) + Double(grace)
+            object["metadata", "deletionTimestamp"] = .string(Timestamp.text(max(end, now)))
+            object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(end < now ? 1 : grace))
             return .keep(object)
         }
         return object == stored ? .unchanged(stored) : .keep(object)

@@ -18,10 +18,11 @@ extension ResourceStore {
 
     /// Merges a configuration into the object, which is created when it is absent.
     func apply(
-        _ call: WriteCall, _ application: Application, _ decoder: BodyDecoder
+        _ given: WriteCall, _ application: Application, _ decoder: BodyDecoder
     ) async throws(StatusError)
         -> WriteOutcome
     {
+        let call = await leased(given)
         if call.subresource == "scale" { throw Status.unsupportedPatchType() }
         let config = try Self.checkedConfig(application.config, call)
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in

@@ -216,12 +216,13 @@ private func number(_ value: Double) -> String {
 
 private func escaped(_ text: String, quotes: Bool) -> String {
     var result = ""
-    for character in text {
+    // By scalar, because CR LF is a single `Character`.
+    for character in text.unicodeScalars {
         switch character {
         case "\\": result += "\\\\"
         case "\n": result += "\\n"
         case "\"" where quotes: result += "\\\""
-        default: result.append(character)
+        default: result.unicodeScalars.append(character)
         }
     }
     return result

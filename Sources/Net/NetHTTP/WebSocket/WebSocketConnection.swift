@@ -114,10 +114,13 @@ package final class WebSocketConnection: Sendable {
         return try outcome.get()
     }
 
+    private static let pongBacklogBytesMax = 4 << 20
+
     private func handle(_ event: WebSocketEvent, _ message: Receiver?) {
         switch event {
         case .message(let bytes, let isText): message?(bytes, isText)
-        case .ping(let bytes): send(.pong, bytes)
+        // Pongs for a peer that does not read would pile up. RFC 6455 §5.5.3 allows leaving out earlier ones.
+        case .ping(let bytes): if raw.pendingBytes < Self.pongBacklogBytesMax { send(.pong, bytes) }
         case .pong: break
         case .close(let code):
             let answers = state.withLock { state -> Bool in
