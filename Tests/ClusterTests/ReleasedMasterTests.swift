@@ -1,4 +1,4 @@
-// A master of the oldest release is upgraded: today's program starts with the data that it left, and a backup of it
+// A master of the oldest build is upgraded: today's program starts with the data that it left, and a backup of it
 // makes a new cluster.
 import TestSupport
 import Testing
@@ -23,7 +23,7 @@ struct ReleasedMasterTests {
         cluster.run("kubectl get configmap settings -o jsonpath={.data.colour}")
     }
 
-    @Test func `today's program serves the objects of the oldest release, and restores them from a backup`() throws {
+    @Test func `today's program serves the objects of the oldest build, and restores them from a backup`() throws {
         let cluster = InstalledCluster()
         defer { cluster.remove() }
         let data = "\(cluster.folder)/1/data"

@@ -1,5 +1,5 @@
 // All programs of a cluster are replaced, host by host, while clients use it; then its workers crash. `make test` does
-// this with today's program on both sides. `make test-upgrade` begins with the program of the oldest release, which
+// this with today's program on both sides. `make test-upgrade` begins with the oldest supported build, which
 // TERN_RELEASED names.
 import API
 import Glibc
@@ -20,7 +20,7 @@ struct UpgradeTests {
         do {
             try cluster.up()
             let service = try await Service(cluster)
-            // Masters of the oldest release cut connections when they stop: each of five clients may lose one, and the
+            // Masters of the oldest build cut connections when they stop: each of five clients may lose one, and the
             // look after it, at each of three masters.
             let load = try UpgradeLoad(folder: cluster.folder, lostMax: Self.released == nil ? 0 : 30)
             try await load.start()
@@ -67,7 +67,7 @@ struct UpgradeTests {
             try cluster.kubectl("create", "deployment", "web", "--image=tern.local/web:1", "--replicas=2")
             try cluster.kubectl("expose", "deployment", "web", "--port=80", "--target-port=8080")
             try cluster.kubectl("rollout", "status", "deployment/web", "--timeout=60s")
-            // By name, so that each request begins with a DNS query. Workers of the oldest release refuse these while
+            // By name, so that each request begins with a DNS query. Workers of the oldest build refuse these while
             // they restart.
             let host =
                 UpgradeTests.released == nil
