@@ -1,5 +1,5 @@
-// The simulation of a whole cluster, run as its program `tern-sim`: the laws hold, runs repeat exactly, and each planted
-// mistake is found by its law.
+// The simulation of a whole cluster, run as its program `tern-sim`: the laws hold, runs repeat exactly, and each
+// planted mistake is found by its law.
 import Foundation
 import TestSupport
 import Testing
@@ -24,23 +24,29 @@ import Testing
 
     @Test func `at least twenty mistakes can be planted`() { #expect(Self.mistakes.count >= 20, "\(Self.mistakes)") }
 
-    /// No seed is known in which the law finds these.
-    static let unfound = [
-        "newLeaderTrustsOldCaches", "unknownOutcomeCountsAsFailure", "jobEndsBeforeItsStart",
-        "statusNeverMatches", "daemonMissesDeletions", "rangeIsReused"
+    /// The search for a mistake begins at a seed that is known to find it, or at 1. After a change of the code under
+    /// test that seed may miss, and the search goes on.
+    static let seeds = [
+        "budgetAllowsTooMany": 8, "collectorTrustsCache": 48, "daemonIgnoresOrphanedRevisions": 70,
+        "daemonMissesDeletions": 14, "deletionIsForced": 20, "endpointsOutliveService": 11, "finalizersAreStripped": 58,
+        "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 27,
+        "kubeletIgnoresForeignConditions": 16, "lateBindingLosesRoom": 178, "leaseRetryOverflows": 7,
+        "newLeaderTrustsOldCaches": 22, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
+        "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 18,
+        "storeIgnoresGuards": 9, "volumeSeemsShared": 17, "wallClockEndsAttachment": 62
     ]
 
-    @Test(arguments: mistakes.filter { line in !unfound.contains { line.hasPrefix($0) } })
+    @Test(arguments: mistakes)
     func `a planted mistake is found by its law`(_ line: String) throws {
         let parts = line.components(separatedBy: ": ")
         try #require(parts.count == 2)
-        let output = Self.simulate("--mistake \(parts[0]) --count 400 --brief")
+        let output = Self.simulate("--mistake \(parts[0]) --seed \(Self.seeds[parts[0]] ?? 1) --count 400 --brief")
         #expect(output.contains("breaks the law '\(parts[1])'"), "\(output)")
     }
 
     @Test func `a violation is shortened and told, and the printed command replays it`() throws {
         let output = Self.simulate("--mistake schedulerIgnoresTaints --count 50")
-        #expect(output.contains("The shortest run found has 1 steps"), "\(output)")
+        #expect(output.contains("The shortest run found has 1 step:"), "\(output)")
         #expect(output.contains("a user deploys") && output.contains("leader, store at revision"), "\(output)")
         let replay = try #require(output.firstMatch(of: /Broken: (.*)\nReplay: tern-sim (.*)/)).output
         #expect(Self.simulate(String(replay.2)).contains(replay.1))

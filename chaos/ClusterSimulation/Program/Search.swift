@@ -1,5 +1,5 @@
-// Runs many trials side by side, and shortens the script of one that breaks a law. Results are taken in the order of the
-// trials, so the number of processors changes nothing.
+// Runs many trials side by side, and shortens the script of one that breaks a law. Results are taken in the order of
+// the trials, so the number of processors changes nothing.
 
 struct Search {
     let world: World

@@ -109,7 +109,8 @@ enum Scene: CaseIterable {
         return plot
     }
 
-    /// Picks the time at which the loops have work. At the first time that is the deployment; a later one gets an action.
+    /// Picks the time at which the loops have work. At the first time that is the deployment; a later one gets an
+    /// action.
     private static func change(_ plot: inout Plot, at times: [Milliseconds], _ chance: inout Chance) -> Milliseconds {
         let (time, app) = (chance.pick(times), plot.app)
         guard time != times[0] else { return time }

@@ -1,5 +1,5 @@
-// One thing that a user does or that goes wrong. A step names its targets by role or by a number, so it stays valid when
-// other steps of its script are left out.
+// One thing that a user does or that goes wrong. A step names its targets by role or by a number, so it stays valid
+// when other steps of its script are left out.
 import API
 
 enum Action: Sendable {

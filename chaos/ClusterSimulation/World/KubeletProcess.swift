@@ -1,5 +1,6 @@
-// One start of a node's kubelet. The shipped `NodePods` decides; the shipped `PodSource`, `PodStatusWriter`, `NodeAgent`
-// and `NodeLease` talk to the API. This file stands in for `KubeletLoop` and `PodExecutor`, which need a real machine.
+// One start of a node's kubelet. The shipped `NodePods` decides; the shipped `PodSource`, `PodStatusWriter`,
+// `NodeAgent` and `NodeLease` talk to the API. This file stands in for `KubeletLoop` and `PodExecutor`, which need a
+// real machine.
 import API
 import CRI
 import Kubelet

@@ -1,5 +1,5 @@
-// Carries out the actions of a script as a person with kubectl would: through any master, and again after an error of the
-// server or the network. A refusal is final, as when the app of an action does not exist.
+// Carries out the actions of a script as a person with kubectl would: through any master, and again after an error of
+// the server or the network. A refusal is final, as when the app of an action does not exist.
 import API
 import CRI
 import Pods

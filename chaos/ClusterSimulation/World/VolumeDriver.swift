@@ -1,5 +1,6 @@
-// The controllers of a CSI driver, which run outside Tern: a provisioner and an attacher. They read the true objects and
-// write through the network. The driver attaches a volume wherever it is asked to, so only Tern prevents a second writer.
+// The controllers of a CSI driver, which run outside Tern: a provisioner and an attacher. They read the true objects
+// and write through the network. The driver attaches a volume wherever it is asked to, so only Tern prevents a second
+// writer.
 import API
 
 struct VolumeDriver: Sendable {

@@ -59,7 +59,8 @@ extension World {
     /// A fault waits at most so long for the writes after which it begins.
     private static let triggerMax: Milliseconds = 2000
 
-    /// Calls `begin` once: right after so many writes of the leader's loops, or after `triggerMax`. Returns after that time.
+    /// Calls `begin` once: right after so many writes of the leader's loops, or after `triggerMax`. Returns after that
+    /// time.
     private func after(loopWrites writes: Int, _ begin: @escaping () -> Void) async {
         var left = writes
         if left == 0 { begin() }

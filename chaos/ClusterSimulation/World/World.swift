@@ -1,5 +1,5 @@
-// The simulated cluster: three masters, four workers, a volume driver and users. `boot` brings it up once; each seed then
-// plays its script on a copy of that process.
+// The simulated cluster: three masters, four workers, a volume driver and users. `boot` brings it up once; each seed
+// then plays its script on a copy of that process.
 import API
 import APIServer
 import Access

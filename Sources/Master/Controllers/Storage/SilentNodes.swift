@@ -1,5 +1,6 @@
 // Measures for how long each node has been unreachable, by this master's monotonic clock. The time in the Node's status
-// is of no use for that: after a jump of a wall clock, a node that still writes to a volume would count as lost. No I/O.
+// is of no use for that: after a jump of a wall clock, a node that still writes to a volume would count as lost. No
+// I/O.
 
 package struct SilentNodes: Sendable {
     private var silent: [String: (heartbeat: String, since: Int64)] = [:]
