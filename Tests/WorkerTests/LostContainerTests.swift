@@ -1,4 +1,4 @@
-// A container that the runtime loses while the kubelet stops it.
+// A container that the runtime loses while the kubelet stops it, or after its pod has ended.
 import API
 import CRI
 import Pods
@@ -16,5 +16,17 @@ struct LostContainerTests {
         life.observe(PodSeen())
         _ = life.finished(.containerKilled(name: "c", id: "c0", nil), now: 3)
         #expect(life.decide(now: 4).actions == [.cleanUp])
+    }
+
+    @Test(arguments: [Int32(0), 1])
+    func `a pod that has ended does not run again when the runtime loses its records`(exitCode: Int32) {
+        let pod = testPod(["containers": [["name": "c", "image": "img"]], "restartPolicy": "Never"])
+        var status = ContainerStatus()
+        (status.id, status.name, status.state, status.exitCode) = ("c0", "c", .exited, exitCode)
+        var life = PodLife(pod: pod, hostIPs: ["10.0.0.1"], now: 1)
+        life.observe(PodSeen(containers: [SeenContainer(status: status, sandboxID: "s")]))
+        life.observe(PodSeen())
+        #expect(life.decide(now: 2).actions.isEmpty)
+        #expect(life.phase == (exitCode == 0 ? "Succeeded" : "Failed"))
     }
 }

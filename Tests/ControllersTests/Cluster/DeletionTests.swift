@@ -76,6 +76,38 @@ struct DeletionTests {
         }
     }
 
+    @Test func `a pod is orphaned although its cache catches up while the collector lists other kinds`() async throws {
+        try await withCluster(lag: .seconds(1)) { cluster in
+            let client = cluster.client
+            let slow = TermClient(client) {
+                do {
+                    try await cluster.until("the caches show the later pod") {
+                        cluster.controllers.caches.pods.get("default/later") != nil
+                    }
+                } catch { Issue.record(error) }
+            }
+            try await cluster.deactivate()
+            cluster.controllers.activate(client: slow)
+            func makePod(_ name: String, ownerUID: String) async throws {
+                var pod = plainPod(name)
+                pod["metadata", "ownerReferences"] = [
+                    ["apiVersion": "v1", "kind": "ConfigMap", "name": "settings", "uid": .string(ownerUID)]
+                ]
+                _ = try await cluster.make(.pods, pod)
+            }
+            try await makePod("garbage", ownerUID: "gone")
+            try await cluster.until("the collector works") { try await isGone(client, .pods, "garbage") }
+            let owner = try await cluster.make(.configMaps, configMap)
+            try await makePod("kept", ownerUID: owner.uid)
+            try await client.delete(
+                .configMaps, namespace: "default", name: "settings", DeleteOptions(propagationPolicy: "Orphan"))
+            _ = try await cluster.make(.pods, plainPod("later"))
+            try await cluster.until("end of the owner") { try await isGone(client, .configMaps, "settings") }
+            let kept = try await client.get(.pods, namespace: "default", name: "kept")
+            #expect(kept.ownerReferences.isEmpty)
+        }
+    }
+
     @Test func `three pods that own each other in a circle go when one of them is deleted in the foreground`()
         async throws
     {

@@ -20,9 +20,12 @@ final class TermClient: ObjectClient {
         var task: Task<Void, any Error>?
     }
     private let base: InProcessClient
+    private let beforeList: @Sendable () async -> Void
     private let state = Mutex(State())
 
-    init(_ base: InProcessClient) { self.base = base }
+    init(_ base: InProcessClient, beforeList: @escaping @Sendable () async -> Void = {}) {
+        (self.base, self.beforeList) = (base, beforeList)
+    }
 
     /// Ends the term. Returns when the writes under way are done: a new leader applies them before it acts.
     func end() async throws {
@@ -82,7 +85,10 @@ final class TermClient: ObjectClient {
 
     func list(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
-    ) async throws(StatusError) -> ObjectList { try await base.list(resource, namespace: namespace, options) }
+    ) async throws(StatusError) -> ObjectList {
+        await beforeList()
+        return try await base.list(resource, namespace: namespace, options)
+    }
 
     func watch(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
