@@ -134,7 +134,8 @@ package final class GarbageCollector: Sendable {
         let (isBlocked, circle) = graph.withLock { ($0.isBlocked(uid), $0.ownersInCircle(with: uid)) }
         guard isBlocked else {
             guard let late = await lateDependents(of: object, leader),
-                !late.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocks } })
+                !late.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocks } }),
+                !graph.withLock({ $0.isBlocked(uid) })
             else { return Performed(again: 100) }
             return await removeFinalizer("foregroundDeletion", object, leader)
         }
@@ -149,8 +150,8 @@ package final class GarbageCollector: Sendable {
 
     private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         let uid = object.target.uid
-        let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
         guard let late = await lateDependents(of: object, leader) else { return Performed(again: 100) }
+        let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
         let seen = Set(known.map(\.target.uid))
         let released = await release(known + late.filter { !seen.contains($0.target.uid) }, from: [uid], leader)
         guard released.failures.isEmpty else { return released }
@@ -158,7 +159,8 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Dependents that were made right before the deletion and that the graph may not show yet. Only kinds whose
-    /// informer is behind the deletion are listed. nil when the API server does not answer.
+    /// informer is behind the deletion are listed. nil when the API server does not answer. An informer may catch
+    /// up meanwhile, so the caller must read the graph afterwards.
     private func lateDependents(of owner: OwnedObject, _ leader: ActingLeader) async -> [OwnedObject]? {
         let deletion = UInt64(owner.resourceVersion) ?? 0
         let namespace = owner.target.scope
