@@ -91,6 +91,19 @@ import Testing
         #expect(stage.count("failed") == 3)
     }
 
+    @Test func `a node whose clock is an hour ahead does not delay the next pod by an hour`() {
+        var stage = JobStage(["backoffLimit": 9])
+        stage.round()
+        stage.now += 3600 * second
+        stage.end(stage.running[0].name, code: 1)
+        stage.now -= 3600 * second
+        stage.round()
+        #expect(stage.running.isEmpty)
+        stage.now += 10 * second
+        stage.round()
+        #expect(stage.running.count == 1)
+    }
+
     @Test func `a job fails at its limit and takes its running pods along`() {
         var stage = JobStage(["completions": 3, "parallelism": 3, "backoffLimit": 0])
         stage.round()
