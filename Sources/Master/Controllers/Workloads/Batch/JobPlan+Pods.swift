@@ -78,11 +78,17 @@ extension JobPlan {
         events.append(.measure(.jobPodsCreated, [reason, "succeeded"], Double(made.count)))
     }
 
+    /// When the pod ended. A time more than a minute ahead comes from a wrong clock on its node, and would lengthen the
+    /// back-off by that clock's error; the pod's creation counts in its place.
+    private func endTime(of pod: PodView) -> Int64? {
+        pod.job.map { $0.finishedAt > now &+ 60_000 ? pod.createdAt : $0.finishedAt }
+    }
+
     /// Failures after the last success, and when the last one was. Deleted pods no longer count.
     private func failuresSinceSuccess() -> (count: Int64, last: Int64) {
-        let success = pods.filter { $0.phase == "Succeeded" }.compactMap { $0.job?.finishedAt }.max() ?? 0
+        let success = pods.filter { $0.phase == "Succeeded" }.compactMap { endTime(of: $0) }.max() ?? 0
         let times = pods.filter { isFailed($0) && ($0.isTracked || !$0.isBeingDeleted) }
-            .compactMap { $0.job?.finishedAt }.filter { $0 > success }
+            .compactMap { endTime(of: $0) }.filter { $0 > success }
         return (Int64(times.count), times.max() ?? 0)
     }
 
@@ -103,8 +109,8 @@ extension JobPlan {
         let next = taken.missing(below: completions ?? 0, limit: count)
         guard limitPerIndex != nil else { return next }
         let rests = next.map { index -> Int64 in
-            let facts = indexes.retried[index]?.job
-            return facts.map { rest(after: $0.attempts + 1, $0.finishedAt) } ?? 0
+            guard let pod = indexes.retried[index], let facts = pod.job, let end = endTime(of: pod) else { return 0 }
+            return rest(after: facts.attempts + 1, end)
         }
         let ready = zip(next, rests).filter { $0.1 == 0 }.map(\.0)
         if let soonest = rests.filter({ $0 > 0 }).min() { waits.append(.again(milliseconds: soonest)) }
