@@ -26,7 +26,9 @@ import Testing
         let server = try await TestServer(store: { $0.versionWanted = EntryFormat.compressedValues })
         let loops = server.startLoops()
         try await eventually("values may be compressed") { server.replica.view().allowsCompressedValues }
-        let watch = try server.watch(CustomResourceTests.definitions + "?watch=1")
+        // With a revision, it does not matter whether curl connects before or after the changes.
+        let revision = server.replica.view().revision
+        let watch = try server.watch(CustomResourceTests.definitions + "?watch=1&resourceVersion=\(revision)")
         try await CustomResourceTests.define(server, Self.large())
         let value = try #require(server.replica.view().get(Self.key)).value
         #expect(value[0] == 3 && value.count < 3000, "\(value.count) bytes")

@@ -138,7 +138,8 @@ package final class GarbageCollector: Sendable {
         let (isBlocked, circle) = graph.withLock { ($0.isBlocked(uid), $0.ownersInCircle(with: uid)) }
         guard isBlocked else {
             guard let late = await lateDependents(of: object, leader),
-                !late.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocks } })
+                !late.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocks } }),
+                !graph.withLock({ $0.isBlocked(uid) })
             else { return Performed(again: 100) }
             return await removeFinalizer("foregroundDeletion", object, leader)
         }
@@ -154,8 +155,8 @@ package final class GarbageCollector: Sendable {
     /// Removes the references to `object` from its dependents, and then its `orphan` finalizer.
     private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
         let uid = object.target.uid
-        let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
         guard let late = await lateDependents(of: object, leader) else { return Performed(again: 100) }
+        let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
         let seen = Set(known.map(\.target.uid))
         let released = await release(known + late.filter { !seen.contains($0.target.uid) }, from: [uid], leader)
         guard released.failures.isEmpty else { return released }
@@ -163,7 +164,8 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Lists dependents from the API server, because the graph may lack those that were created just before the owner's
-    /// deletion. Only kinds whose informer is behind that deletion are listed. Returns nil if a list fails.
+    /// deletion. Only kinds whose informer is behind that deletion are listed. An informer may catch up meanwhile, so
+    /// the caller must read the graph afterwards. Returns nil if a list fails.
     private func lateDependents(of owner: OwnedObject, _ leader: ActingLeader) async -> [OwnedObject]? {
         let deletion = UInt64(owner.resourceVersion) ?? 0
         let namespace = owner.target.scope

@@ -1,0 +1,162 @@
+import API
+import Controllers
+import Testing
+
+private let template: JSON = [
+    "metadata": ["labels": ["app": "web"]], "spec": ["containers": [["name": "c", "image": "web:1"]]]
+]
+
+private let daemonSet: JSON = [
+    "apiVersion": "apps/v1", "kind": "DaemonSet",
+    "metadata": [
+        "name": "ds", "namespace": "default", "uid": "s1", "generation": 1,
+        "annotations": ["deprecated.daemonset.template.generation": "1"]
+    ],
+    "spec": [
+        "selector": ["matchLabels": ["app": "web"]], "template": template, "revisionHistoryLimit": 10,
+        "updateStrategy": ["type": "RollingUpdate", "rollingUpdate": ["maxUnavailable": 1, "maxSurge": 0]]
+    ]
+]
+
+struct DaemonSetTests {
+    private func plan(
+        _ set: JSON, _ pods: [JSON], _ revisions: [JSON], _ nodes: [JSON], now: Int64 = epoch
+    ) -> [Change] {
+        DaemonPlan.changes(
+            set, pods: pods.map { PodView($0) }, revisions: revisions, nodes: nodes.map { NodeView($0) }, now: now)
+    }
+
+    private func revision(of set: JSON) throws -> JSON {
+        try #require(plan(set, [], [], []).created(.controllerRevisions).first)
+    }
+
+    @Test func `a daemon set adopts the revision that a deleted set of its name left`() throws {
+        var orphan = try revision(of: daemonSet)
+        orphan["metadata", "ownerReferences"] = nil
+        let changes = plan(daemonSet, [], [orphan], []).summaries
+        #expect(changes == ["require daemonsets \(daemonSet.name)", "patch controllerrevisions \(orphan.name)"])
+    }
+
+    @Test func `the first round keeps the template as a revision`() throws {
+        let revision = try revision(of: daemonSet)
+        #expect(revision["revision"] == 1)
+        #expect(revision["data", "spec", "template", "$patch"] == "replace")
+        #expect(revision.labels["controller-revision-hash"] != nil)
+    }
+
+    /// Upstream's controllers and clients compare this field byte for byte.
+    @Test func `the data of a revision is written with sorted names`() throws {
+        func isSorted(_ tree: JSON) -> Bool {
+            switch tree {
+            case .array(let values): values.allSatisfy(isSorted)
+            case .object(let object): object.keys == object.keys.sorted() && object.allSatisfy { isSorted($0.value) }
+            default: true
+            }
+        }
+        #expect(isSorted(try revision(of: daemonSet)["data"] ?? .null))
+    }
+
+    @Test func `each fitting node gets a pod bound to it by affinity`() throws {
+        let tainted = node("w3", taints: [["key": "only", "value": "me", "effect": "NoSchedule"]])
+        let changes = plan(daemonSet, [], [try revision(of: daemonSet)], [node("w1"), node("w2"), tainted])
+        let pods = changes.created(.pods)
+        #expect(pods.map { PodView($0).affinityNode } == ["w1", "w2"])
+        #expect(pods[0]["spec", "tolerations"]?.elements.count == 6)
+        #expect(pods[0].labels["pod-template-generation"] == "1")
+        #expect(changes.updated(.daemonSets, "status")?["status", "desiredNumberScheduled"] == 2)
+    }
+
+    @Test func `a changed template replaces one pod at a time`() throws {
+        let first = try revision(of: daemonSet)
+        let hash = first.labels["controller-revision-hash"] ?? ""
+        let names: [String] = ["w1", "w2"]
+        let pods = names.map { name in
+            pod(
+                "ds-\(name)", on: name,
+                labels: ["app": "web", "controller-revision-hash": .string(hash), "pod-template-generation": "1"],
+                status: readyStatus("10.0.0.1"), owner: daemonSet)
+        }
+        var changed = daemonSet
+        changed["metadata", "generation"] = 2
+        changed["metadata", "annotations", "deprecated.daemonset.template.generation"] = "2"
+        changed["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
+        let second = try #require(
+            plan(changed, pods, [first], [node("w1"), node("w2")]).created(.controllerRevisions).first)
+        #expect(second["revision"] == 2)
+        let changes = plan(changed, pods, [first, second], [node("w1"), node("w2")])
+        #expect(changes.summaries.first == "many [delete pods ds-w1]")
+    }
+
+    @Test func `an undone template raises the old revision`() throws {
+        let first = try revision(of: daemonSet)
+        var other = daemonSet
+        other["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
+        var second = try revision(of: other)
+        second["revision"] = 2
+        let changes = plan(daemonSet, [], [first, second], [])
+        #expect(changes.updated(.controllerRevisions)?["revision"] == 3)
+    }
+
+    private func daemon(_ name: String, on node: String, hash: String, status: JSON) -> JSON {
+        pod(
+            name, on: node, labels: ["app": "web", "controller-revision-hash": .string(hash)], status: status,
+            owner: daemonSet)
+    }
+
+    @Test func `a daemon pod that has succeeded goes before another one comes`() throws {
+        let revision = try revision(of: daemonSet)
+        let hash = revision.labels["controller-revision-hash"] ?? ""
+        let done = daemon("ds-a", on: "w1", hash: hash, status: ["phase": "Succeeded"])
+        let summaries = plan(daemonSet, [done], [revision], [node("w1")]).summaries
+        #expect(
+            summaries.prefix(2) == [
+                "event SucceededDaemonPod: Found succeeded daemon pod default/ds-a on node w1, will try to delete it",
+                "many [delete pods ds-a]"
+            ])
+        #expect(!summaries.contains { $0.contains("create pods") })
+    }
+
+    @Test func `a failed daemon pod is replaced ten seconds after its creation, not before`() throws {
+        let revision = try revision(of: daemonSet)
+        let hash = revision.labels["controller-revision-hash"] ?? ""
+        let failed = daemon("ds-a", on: "w1", hash: hash, status: ["phase": "Failed"])
+        func changes(after milliseconds: Int64) -> [Change] {
+            plan(daemonSet, [failed], [revision], [node("w1")], now: epoch + milliseconds)
+        }
+        let early = changes(after: 4_000)
+        #expect(early.contains(.again(milliseconds: 6_000)))
+        #expect(!early.summaries.contains { $0.contains("pods") })
+        let late = changes(after: 10_000).summaries
+        #expect(late.contains("many [delete pods ds-a]") && !late.contains { $0.contains("create pods") })
+    }
+
+    @Test func `with a surge the new pod comes beside the old one, which goes when the new one is available`() throws {
+        var set = daemonSet
+        set["spec", "updateStrategy", "rollingUpdate"] = ["maxSurge": 1, "maxUnavailable": 0]
+        let revision = try revision(of: set)
+        let hash = revision.labels["controller-revision-hash"] ?? ""
+        let nodes = [node("w1"), node("w2")]
+        let old = ["w1", "w2"].map { daemon("old-\($0)", on: $0, hash: "old", status: readyStatus("10.0.0.1")) }
+        let first = plan(set, old, [revision], nodes)
+        #expect(first.created(.pods).map { PodView($0).affinityNode } == ["w1"])
+        #expect(!first.summaries.contains { $0.contains("delete") })
+        let unready = daemon("new-w1", on: "w1", hash: hash, status: readyStatus("10.0.0.2", ready: false))
+        let second = plan(set, old + [unready], [revision], nodes)
+        #expect(!second.summaries.contains { $0.hasPrefix("many") })
+        let ready = daemon("new-w1", on: "w1", hash: hash, status: readyStatus("10.0.0.2"))
+        let third = plan(set, old + [ready], [revision], nodes)
+        #expect(third.summaries.contains("many [delete pods old-w1]"))
+    }
+
+    @Test func `pods leave a node that they do not tolerate any more`() throws {
+        let revision = try revision(of: daemonSet)
+        let hash = revision.labels["controller-revision-hash"] ?? ""
+        let there = pod(
+            "ds-a", on: "w1", labels: ["app": "web", "controller-revision-hash": .string(hash)],
+            status: readyStatus("10.0.0.1"), owner: daemonSet)
+        let evicting = node("w1", taints: [["key": "out", "effect": "NoExecute"]])
+        #expect(plan(daemonSet, [there], [revision], [evicting]).summaries.contains("many [delete pods ds-a]"))
+        let unreachable = node("w1", taints: [["key": "node.kubernetes.io/unreachable", "effect": "NoExecute"]])
+        #expect(!plan(daemonSet, [there], [revision], [unreachable]).summaries.contains { $0.contains("delete") })
+    }
+}
