@@ -2,11 +2,29 @@
 import API
 import Logging
 import NetPKI
+import Synchronization
 import System
 import Testing
 import Worker
 
 struct KeyFollowerTests {
+    private final class Warnings: Sendable {
+        private let lines = Mutex<[String]>([])
+        var all: [String] { lines.withLock { $0 } }
+        func add(_ line: String) { lines.withLock { $0.append(line) } }
+    }
+
+    private struct WarningHandler: LogHandler {
+        var metadata = Logger.Metadata()
+        var logLevel = Logger.Level.warning
+        let warnings: Warnings
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+        func log(event: LogEvent) { warnings.add("\(event.message)") }
+    }
+
     private struct Node {
         let old: CertificateAuthority
         let new: CertificateAuthority
@@ -15,6 +33,7 @@ struct KeyFollowerTests {
         let clientTLS: ClientTLS
         let servingTLS: ServerTLS
         let start = ContinuousClock.now
+        let warnings = Warnings()
 
         init(_ directory: String) throws {
             old = try CertificateAuthority.make(commonName: "old")
@@ -33,7 +52,7 @@ struct KeyFollowerTests {
         var follower: KeyFollower {
             KeyFollower(
                 node: "n", files: files, client: client, clientTLS: clientTLS, servingTLS: servingTLS, now: start,
-                logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+                logger: Logger(label: "test") { [warnings] _ in WarningHandler(warnings: warnings) })
         }
 
         var told: NodeKeys? { client.all(.nodes).first.flatMap { NodeKeys($0) } }
@@ -66,6 +85,19 @@ struct KeyFollowerTests {
             }
             #expect(try PrivateFile.read(node.files.authority) == node.old.certificatePEM)
             #expect(node.told == nil)
+            #expect(!node.warnings.all.isEmpty)
+        }
+    }
+
+    @Test func `a new node logs no warning, and reports its keys after it has registered`() async throws {
+        try await inScratch { directory in
+            let node = try Node(directory), follower = node.follower
+            node.client.remove(.nodes, "", "n")
+            await follower.follow(settings(node.old.certificatePEM), now: node.start) { _ in false }
+            #expect(node.warnings.all.isEmpty)
+            node.client.put(.nodes, ["metadata": ["name": "n"]])
+            await follower.follow(settings(node.old.certificatePEM), now: node.start) { _ in false }
+            #expect(node.told != nil)
         }
     }
 

@@ -96,11 +96,16 @@ package final class KeyFollower: Sendable {
             state.told == keys && state.toldAt.map { now - $0 < Self.lookEvery } == true
         }
         if isKnown { return }
-        let found = try await client.get(.nodes, namespace: nil, name: node)
-        if NodeKeys(found) != keys {
-            let patch: JSON = ["metadata": ["annotations": [NodeKeys.annotation: .string(keys.text)]]]
-            _ = try await client.patch(
-                .nodes, namespace: nil, name: node, subresource: nil, type: .merge, patch)
+        do throws(StatusError) {
+            let found = try await client.get(.nodes, namespace: nil, name: node)
+            if NodeKeys(found) != keys {
+                let patch: JSON = ["metadata": ["annotations": [NodeKeys.annotation: .string(keys.text)]]]
+                _ = try await client.patch(.nodes, namespace: nil, name: node, subresource: nil, type: .merge, patch)
+            }
+        } catch {
+            // The kubelet has not registered the Node yet. The next call reports the keys.
+            if error.isNotFound { return }
+            throw error
         }
         state.withLock { ($0.told, $0.toldAt) = (keys, now) }
     }
