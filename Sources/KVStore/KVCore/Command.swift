@@ -1,6 +1,6 @@
 // The commands in Raft entries, and their binary encoding. The proposer encodes a `ClientProposal`, and the leader
 // prepends the format version and the log time (the store's replicated clock). The cluster raises the format version
-// once every member supports the next one. A member that meets an unknown version stops.
+// once every member supports the next one. A member stops when it reads an entry of a version that it does not know.
 import Raft
 
 /// One command of the log.
@@ -13,7 +13,9 @@ package enum Command: Hashable, Sendable {
     case keepAlive([LeaseID])
     /// Proposed by the leader: removes each of these leases whose deadline has passed in log time.
     case expireLeases([LeaseID])
+    /// Registers the proposer's client ID, so that its retried proposals can be recognized.
     case openSession
+    /// Proposed by the leader: removes each of these sessions that has been idle for longer than the given time.
     case expireSessions([ClientID], idleMilliseconds: Int64)
     /// A command that only advances log time.
     case tick
@@ -21,6 +23,10 @@ package enum Command: Hashable, Sendable {
     case removeMember(PeerID)
     /// Proposed by the leader: raises the entry format version, starting with this entry.
     case raiseVersion(UInt8)
+    /// Replaces the users and roles, if the record's version follows the current one.
+    case setAuth(AuthRecord)
+    /// A transaction that was permitted by this version of the users and roles; refused under any other version.
+    case authorizedTxn(Txn, auth: UInt64)
 }
 
 /// A command with the ID that deduplicates its retries.
@@ -34,21 +40,23 @@ package struct ClientProposal: Hashable, Sendable {
     }
 }
 
-/// The data of an entry: version, log time, proposal.
+/// The layout of an entry's data: format version, log time, then the encoded proposal.
 package enum EntryFormat {
     package static let oldest: UInt8 = 1
-    /// Masters store definitions compressed from this version on: older ones could not read them.
+    /// From this version on, masters may store values compressed. Older masters could not read such values.
     package static let compressedValues: UInt8 = 2
     /// Masters encrypt values from this version on, if they are configured to.
     package static let encryptedValues: UInt8 = 3
+    /// `tern kv` can have users and roles from this version on: older members would not enforce them.
+    package static let auth: UInt8 = 4
     /// The newest version that this binary supports. A new kind of command needs a new version, and may be used only
     /// once that version is committed.
-    package static let newest: UInt8 = 3
+    package static let newest: UInt8 = 4
 
-    /// The version of an entry's data; nil where it has none.
+    /// The format version of an entry's data; nil if the entry carries no command.
     package static func version(of entry: Entry) -> UInt8? { entry.kind == .normal ? entry.data.first : nil }
 
-    /// The data of an entry from an encoded proposal.
+    /// Builds the data of an entry from an encoded proposal.
     package static func entry(
         logTime: Int64, proposal: [UInt8], version: UInt8 = EntryFormat.oldest
     ) -> [UInt8] {
@@ -66,7 +74,7 @@ package enum EntryFormat {
         return writer.bytes
     }
 
-    /// The whole proposal; bytes left over are refused.
+    /// Decodes a proposal. Throws if bytes are left over.
     package static func decode(_ reader: inout ByteReader) throws(DecodeError) -> ClientProposal {
         let proposal = ClientProposal(id: try reader.proposalID(), command: try reader.command())
         guard reader.isAtEnd else { throw DecodeError() }
@@ -98,6 +106,8 @@ extension ByteWriter {
         case .setMember(let member): put(byte: 10); put(member)
         case .removeMember(let id): put(byte: 11); put(id.rawValue)
         case .raiseVersion(let version): put(byte: 12); put(byte: version)
+        case .setAuth(let record): put(byte: 13); put(auth: record)
+        case .authorizedTxn(let txn, let auth): put(byte: 14); put(txn); put(auth)
         }
     }
 }
@@ -123,6 +133,8 @@ extension ByteReader {
         case 10: return .setMember(try member())
         case 11: return .removeMember(PeerID(rawValue: try unsigned()))
         case 12: return .raiseVersion(try byte())
+        case 13: return .setAuth(try authRecord())
+        case 14: return .authorizedTxn(try txn(depth: 0), auth: try unsigned())
         default: throw DecodeError()
         }
     }

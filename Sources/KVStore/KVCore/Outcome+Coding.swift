@@ -50,6 +50,7 @@ extension ByteWriter {
         put(flag: result.succeeded)
         put(result.revision.rawValue)
         put(list: result.results) { writer, one in
+            // A delete is stored as its count + 1, and a put as 0.
             if case .delete(let count, _) = one { writer.put(count &+ 1) } else { writer.put(Int64(0)) }
         }
     }
@@ -72,6 +73,7 @@ extension ByteWriter {
         case .serialTooOld: put(byte: 13)
         case .tooManyLeases: put(byte: 14)
         case .tooManyMembers: put(byte: 15)
+        case .authChanged: put(byte: 16)
         }
     }
 }
@@ -147,6 +149,7 @@ extension ByteReader {
         case 13: return .serialTooOld
         case 14: return .tooManyLeases
         case 15: return .tooManyMembers
+        case 16: return .authChanged
         default: throw DecodeError()
         }
     }

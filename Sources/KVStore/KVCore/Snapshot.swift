@@ -3,10 +3,11 @@
 // chunk.
 import Raft
 
-/// Makes the pieces.
+/// Produces the chunks ("pieces") of a snapshot. Each item in a chunk begins with a tag byte; see `SnapshotSink.add`.
 package struct SnapshotSource: Sendable {
     private let state: StateMachine
     private let pieceBytes: Int
+    /// The key of the next record to send; nil when all records are sent.
     private var cursor: Key?
     private var leases: ArraySlice<Lease>
     private var sessions: ArraySlice<Session>
@@ -46,6 +47,7 @@ package struct SnapshotSource: Sendable {
         writer.put(byte: 1)
         writer.put(state.counters)
         if state.clusterVersion != EntryFormat.oldest { writer.put(byte: 7); writer.put(byte: state.clusterVersion) }
+        if let auth = state.auth { writer.put(byte: 8); writer.put(auth: auth) }
         for member in state.sortedMembers { writer.put(byte: 5); writer.put(member) }
     }
 
@@ -65,12 +67,13 @@ package struct SnapshotSource: Sendable {
     }
 }
 
-/// Takes the pieces.
+/// Rebuilds a state from the chunks of a snapshot.
 package struct SnapshotSink: Sendable {
     private let bytesMax: Int
     private var bytes = 0
     private var counters: StateCounters?
     private var clusterVersion = EntryFormat.oldest
+    private var auth: AuthRecord?
     private var records = OrderedTree()
     private var leases: [Lease] = []
     private var sessions: [Session] = []
@@ -93,6 +96,7 @@ package struct SnapshotSink: Sendable {
             case 5: members.append(try reader.member())
             case 6: history.join(try reader.revisionEvents())
             case 7: clusterVersion = try reader.byte()
+            case 8: auth = try reader.authRecord()
             default: throw DecodeError()
             }
         }
@@ -102,6 +106,7 @@ package struct SnapshotSink: Sendable {
     package func finish() -> StateMachine? {
         guard var counters, counters.isPossible else { return nil }
         counters.clusterVersion = clusterVersion
+        counters.auth = auth
         return StateMachine(
             counters: counters, records: records, leases: leases, sessions: sessions, members: members, history: history
         )
@@ -109,7 +114,7 @@ package struct SnapshotSink: Sendable {
 }
 
 extension ByteWriter {
-    /// All but the cluster's version.
+    /// Encodes all counters except `clusterVersion` and the users.
     package mutating func put(_ counters: StateCounters) {
         put(counters.applied)
         put(counters.revision.rawValue)

@@ -6,10 +6,10 @@ import Raft
 /// The result of applying one entry.
 package struct Applied: Hashable, Sendable {
     package var index: LogIndex
-    /// The proposal that it executed; nil for entries without one.
+    /// The ID of the entry's proposal; nil for an entry without one.
     package var id: ProposalID?
     package var outcome: Outcome
-    /// The changes of its revision; empty when it changed nothing.
+    /// The changes that the entry made; empty if it changed no key.
     package var events: [KVEvent]
 }
 
@@ -20,13 +20,15 @@ package struct StateMachine: Sendable {
     package internal(set) var tree = OrderedTree()
     package internal(set) var revision = Revision(1)
     package internal(set) var compactRevision = Revision.zero
-    /// The version of entries; every member has reported that it understands it.
+    /// The entry format version that the cluster uses. Every member has reported that it supports this version.
     package internal(set) var clusterVersion = EntryFormat.oldest
     /// The replicated clock, in milliseconds.
     package internal(set) var logTime: Int64 = 0
     package internal(set) var leases = LeaseTable()
     package internal(set) var sessions = SessionTable()
     package internal(set) var members: [PeerID: Member] = [:]
+    /// The users and roles; nil if the store never had any.
+    package internal(set) var auth: AuthRecord?
     package internal(set) var window = EventWindow(floor: Revision(1))
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
@@ -46,10 +48,12 @@ package struct StateMachine: Sendable {
         var view = KVView(revision: revision, compactRevision: compactRevision, tree: tree)
         view.allowsCompressedValues = clusterVersion >= EntryFormat.compressedValues
         view.allowsEncryptedValues = clusterVersion >= EntryFormat.encryptedValues
+        view.allowsAuth = clusterVersion >= EntryFormat.auth
+        view.auth = auth
         return view
     }
 
-    /// Applies the next entry of the log; indexes must follow each other.
+    /// Applies the next entry of the log. Its index must follow the applied index.
     package mutating func apply(_ entry: Entry) -> Applied {
         apply(ReadEntry(entry))
     }
@@ -97,7 +101,10 @@ package struct StateMachine: Sendable {
 
     private mutating func perform(_ command: Command, _ change: inout Change, seed: LogIndex) -> Outcome {
         switch command {
-        case .txn(let txn): return transact(txn, &change)
+        case .txn(let txn): return auth?.isEnforced == true ? .refused(.authChanged) : transact(txn, &change)
+        case .authorizedTxn(let txn, let version):
+            return auth?.version == version ? transact(txn, &change) : .refused(.authChanged)
+        case .setAuth(let record): return set(record)
         case .compact(let target): return compact(to: target)
         case .grantLease(let lease, let ttl): return grant(lease, ttl, seed: seed.rawValue)
         case .revokeLease(let lease): return revoke(lease, &change)
@@ -113,7 +120,7 @@ package struct StateMachine: Sendable {
         }
     }
 
-    /// A change with events becomes the next revision.
+    /// Makes the change the next revision, unless it has no events.
     private mutating func publish(_ change: Change) {
         guard !change.events.isEmpty else { return }
         revision = change.revision
@@ -193,6 +200,7 @@ extension StateMachine {
         return previous
     }
 
+    /// Updates `stateBytes` and `recordsHash` for an added and a removed record.
     mutating func account(added: KeyValue?, removed: KeyValue?) {
         if let added {
             stateBytes += added.bytes

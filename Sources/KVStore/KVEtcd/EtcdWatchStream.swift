@@ -23,18 +23,21 @@ final class EtcdWatchStream: Sendable {
     private struct Watch {
         var serial: UInt64
         var id: WatchID?
-        /// All changes up to the present were delivered.
+        /// Whether the watch has caught up with the current revision.
         var isSynced = false
+        /// The version of the users and roles that last permitted a delivery.
+        var auth: UInt64?
     }
     private struct State {
         var watches: [Int64: Watch] = [:]
         var nextID: Int64 = 0
         var lastSerial: UInt64 = 0
         var isClosed = false
-        /// A progress request waits until all watches are synced.
+        /// Whether a progress request is still unanswered. The response must wait until all watches are synced.
         var owesProgress = false
-        /// The request for progress is repeated, because there was no quorum.
+        /// Whether a retry of the progress request is scheduled, because its read barrier failed.
         var asksAgain = false
+        /// Whether the pending progress response can be sent now.
         var canPay: Bool { owesProgress && watches.values.allSatisfy(\.isSynced) }
 
         private mutating func freeID() -> Int64 {
@@ -62,6 +65,9 @@ final class EtcdWatchStream: Sendable {
     private let service: EtcdService
     private let call: GRPCServerCall
     private let state = Mutex(State())
+    /// Whether the stream's token was accepted once. Its age is ignored afterwards, because clients keep a stream for
+    /// days.
+    private let wasPermitted = Atomic<Bool>(false)
 
     init(_ service: EtcdService, _ call: GRPCServerCall) {
         self.service = service
@@ -87,7 +93,7 @@ final class EtcdWatchStream: Sendable {
 
     private func receive(_ message: [UInt8]) throws(GRPCStatus) {
         switch try EtcdWatchRequest(message) {
-        case .create(let wish): create(wish)
+        case .create(let wish): admit(wish)
         case .cancel(let id): cancel(id)
         case .progress: progress()
         case nil: return
@@ -98,6 +104,31 @@ final class EtcdWatchStream: Sendable {
 // MARK: Requests
 
 extension EtcdWatchStream {
+    /// Creates the watch if the client may read its range. Later requests wait while a refusal is checked again, so
+    /// that the answers keep their order.
+    private func admit(_ wish: EtcdWatchRequest.Create) {
+        guard let record = service.replica.auth, record.isEnforced else { return create(wish) }
+        let need = AuthNeed(reads: [wish.range])
+        let ignoresAge = wasPermitted.load(ordering: .relaxed)
+        guard service.refusal(call, need, record, ignoresAge: ignoresAge) != nil else {
+            wasPermitted.store(true, ordering: .relaxed)
+            return create(wish)
+        }
+        call.pauseReading()
+        service.replica.barrier { [self] result in
+            call.eventLoop.execute { [self] in
+                if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
+                if let refused = service.refusal(call, need, service.replica.auth, ignoresAge: ignoresAge) {
+                    refuse(EtcdStatus.watchReason(refused))
+                } else {
+                    wasPermitted.store(true, ordering: .relaxed)
+                    create(wish)
+                }
+                call.onWritable { [call] in call.resumeReading() }
+            }
+        }
+    }
+
     private func create(_ wish: EtcdWatchRequest.Create) {
         guard !wish.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
         let ticket: Ticket
@@ -150,8 +181,9 @@ extension EtcdWatchStream {
         askProgress()
     }
 
-    /// The answer comes on the replica's thread after all deliveries up to the revision that the view shows then; on
-    /// another thread the view may be ahead of the deliveries.
+    /// Sends the progress response from the callback of a read barrier. That callback runs on the replica's thread,
+    /// where all events up to the view's revision have been delivered. On another thread, the view could be ahead of
+    /// the events.
     private func askProgress() {
         service.replica.barrier { [self] result in
             guard case .success = result else { return askAgain() }
@@ -193,6 +225,7 @@ extension EtcdWatchStream {
         case .events(let revision, let all):
             let events = wish.wantsAll ? all : all.filter { $0.kind == .put ? !wish.noPut : !wish.noDelete }
             guard !events.isEmpty else { return }
+            guard isStillPermitted(ticket, wish) else { return call.finish(EtcdStatus.permissionEnded) }
             guard call.pendingBytes < Self.backlogBytesMax else { return call.finish(EtcdStatus.slowWatcher) }
             send(events, revision, ticket, wish)
         case .progress(let revision):
@@ -209,6 +242,19 @@ extension EtcdWatchStream {
         }
     }
 
+    /// Checks the watch again if users or roles have changed since its last delivery.
+    private func isStillPermitted(_ ticket: Ticket, _ wish: EtcdWatchRequest.Create) -> Bool {
+        guard service.users != nil, let record = service.replica.auth, record.isEnforced else { return true }
+        guard state.withLock({ $0.isOpen(ticket) && $0.watches[ticket.id]?.auth != record.version }) else {
+            return true
+        }
+        guard service.refusal(call, AuthNeed(reads: [wish.range]), record, ignoresAge: true) == nil else {
+            return false
+        }
+        whileOpen(ticket) { state in state.watches[ticket.id]?.auth = record.version }
+        return true
+    }
+
     private func end(_ ticket: Ticket, _ reason: String, compacted: Revision = .zero) {
         let message = ProtobufWriter.response(service.header()) { writer in
             writer.int64(2, ticket.id)
@@ -223,8 +269,9 @@ extension EtcdWatchStream {
         payLater()
     }
 
-    /// Runs on the replica's thread, so that no delivery of a watch follows its `canceled`. Messages sent here are only
-    /// queued, so that no callback of the call runs under the lock.
+    /// Runs `body` under the lock if the watch is still open, so that no event of a watch follows its `canceled`
+    /// response. Call it on the replica's thread: messages sent from there are only queued, so no callback of the call
+    /// runs under the lock.
     private func whileOpen(_ ticket: Ticket, _ body: (inout State) -> Void) {
         state.withLock { if $0.isOpen(ticket) { body(&$0) } }
     }

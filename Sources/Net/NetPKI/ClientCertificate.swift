@@ -20,7 +20,7 @@ package struct ClientCertificate: Sendable, Equatable {
     package var issuerCommonName: String
     package var notBefore: Int64
     package var notAfter: Int64
-    /// The end of trust in it: its own, or that of a CA above it that ends earlier.
+    /// The earliest expiry in the verified chain: that of this certificate or of one of its CAs.
     package var trustedUntil: Int64
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.
@@ -67,6 +67,8 @@ package enum CertificateUsage: Sendable, Hashable {
     case server, client
 
     static func read(_ extensions: Certificate.Extensions) -> Set<CertificateUsage> {
+        // A certificate without the extension is valid for every purpose (RFC 5280 §4.2.1.12).
+        if extensions[oid: .X509ExtensionID.extendedKeyUsage] == nil { return [.server, .client] }
         guard let usage = readExtension({ try extensions.extendedKeyUsage }) else { return [] }
         var found: Set<CertificateUsage> = []
         for one in usage {

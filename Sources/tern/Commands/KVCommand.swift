@@ -53,6 +53,7 @@ struct KVCommand: AsyncParsableCommand {
     @Option(help: "The key of --cert-file.") var keyFile: String?
     @Option(help: "Authority of clients' certificates; with it they must show one.") var trustedCaFile: String?
     @Flag(help: "Clients must show a certificate.") var clientCertAuth = false
+    @Option(help: "Seconds after which a user's token ends if it is not used.") var authTokenTtl: UInt32 = 300
     @Option(help: "The certificate that other members see.") var peerCertFile: String?
     @Option(help: "The key of --peer-cert-file.") var peerKeyFile: String?
     @Option(help: "Authority of members' certificates.") var peerTrustedCaFile: String?
@@ -116,6 +117,7 @@ struct KVCommand: AsyncParsableCommand {
         var settings = EtcdConfiguration(clusterID: replica.configuration.clusterID)
         settings.measuresCalls = try measuresCalls()
         try limit(&settings)
+        settings.users = try userSettings()
         if enableGrpcGateway { settings.gateway = JSONGateway() }
         settings.advertisedURLs = (advertiseClientUrls ?? listenClientUrls).split(separator: ",").map(String.init)
         settings.peerScheme = listenPeerUrls.hasPrefix("https://") ? "https" : "http"
@@ -123,7 +125,7 @@ struct KVCommand: AsyncParsableCommand {
             replica, settings, clients: clients, monitors: monitors ?? [], group: group, logger: logger)
         try await server.start()
         logger.info("member started", metadata: ["name": "\(name)", "clients": "\(listenClientUrls)"])
-        // From the notice on, a signal stops the process gracefully.
+        // From here on, SIGTERM and SIGINT stop the member gracefully instead of ending the process at once.
         Signals.block()
         ServiceNotice.ready("takes requests")
         Task { await endWhenRemoved(replica, logger) }
@@ -179,13 +181,20 @@ struct KVCommand: AsyncParsableCommand {
         settings.streamsMax = max(1, min(Int(maxConcurrentStreams), Self.streamsMax))
     }
 
-    /// The limit on a transaction's comparisons and on the operations of each branch. It keeps a transaction below the
-    /// state machine's limit.
+    /// The largest allowed `--max-txn-ops`. It keeps a transaction below the state machine's own limit.
     static let txnOpsMax = 1024
     /// The largest request that fits into one entry of the log.
     static let requestBytesMax = 7 << 20
     /// The limit on the streams of one connection. It bounds memory, and is far above the need of any client.
     static let streamsMax = 100_000
+
+    private func userSettings() throws -> EtcdUserSettings {
+        guard authTokenTtl > 0 else { throw ValidationError("--auth-token-ttl is at least 1") }
+        var users = EtcdUserSettings()
+        users.tokenSeconds = Int64(authTokenTtl)
+        users.trustsCommonNames = clientCertAuth
+        return users
+    }
 
     private func tlsRules() throws -> TLSRules {
         try TLSRules(minimum: tlsMinVersion, maximum: tlsMaxVersion, suites: cipherSuites)

@@ -3,6 +3,22 @@ import NetHTTP
 import Testing
 
 struct MetricsTests {
+    @Test func `no label value ends its line or its quotes`() {
+        let registry = MetricsRegistry()
+        registry.counter("a_total", help: "A.", labels: ["x"]).add(1, ["a\r\nb\"\u{301}"])
+        #expect(registry.render().hasSuffix("a_total{x=\"a\r\\nb\\\"\u{301}\"} 1\n"))
+    }
+
+    @Test func `a tally counts for its series, beside other additions`() {
+        let registry = MetricsRegistry()
+        let events = registry.counter("events_total", help: "Events.", labels: ["kind"])
+        for _ in 0..<2 { events.tally(["pods"]).increment() }
+        events.add(1, ["pods"])
+        #expect(events.value(["pods"]) == 3)
+        events.tally(["pods"]).increment()
+        #expect(registry.render().hasSuffix("events_total{kind=\"pods\"} 4\n"))
+    }
+
     @Test func `counters, gauges and histograms are rendered in order with escaped labels`() {
         let registry = MetricsRegistry()
         let requests = registry.counter("b_requests_total", help: "Requests.", labels: ["verb", "code"])

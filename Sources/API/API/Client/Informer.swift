@@ -102,6 +102,8 @@ package final class Informer<Value: Sendable>: Sendable {
     package var keys: [String] { state.withLock { $0.values.keys } }
     /// All values, ordered by key.
     package var all: [Value] { state.withLock { $0.values.all } }
+    /// The wanted values, ordered by key. `isWanted` must not use this informer.
+    package func all(where isWanted: (Value) -> Bool) -> [Value] { state.withLock { $0.values.all(where: isWanted) } }
     package var count: Int { state.withLock { $0.values.byKey.count } }
     /// The values under an index entry, ordered by key.
     package func values(_ entry: String) -> [Value] { state.withLock { $0.values.values(entry) } }
@@ -111,17 +113,17 @@ package final class Informer<Value: Sendable>: Sendable {
     }
     /// The revision that the local copy shows.
     package var resourceVersion: String { state.withLock { $0.resourceVersion } }
-    /// How often it had to list again after the first list; for metrics and tests.
+    /// The number of relists after the first list; for metrics and tests.
     package var relists: Int { state.withLock { max(0, $0.lists - 1) } }
 
-    /// The key of an object.
+    /// The key of an object: `namespace/name`, or `name` if it is cluster-scoped.
     package static func key(of object: JSON) -> String {
         object.namespace.isEmpty ? object.name : "\(object.namespace)/\(object.name)"
     }
 }
 
 extension Informer where Value == JSON {
-    /// Keeps whole trees: for tests and small collections only.
+    /// Creates an informer that keeps whole JSON trees. Use it only for tests and small collections.
     package convenience init(_ client: any ObjectClient, _ scope: InformerScope) {
         self.init(client, scope) { $0 }
     }
@@ -153,7 +155,7 @@ extension Informer {
         commit { state in
             let gone = state.values.keys.filter { found[$0] == nil }
             let removed = gone.compactMap { state.set($0, nil) }
-            let kept = found.sorted { $0.key < $1.key }.compactMap { state.set($0.key, $0.value) }
+            let kept = Array(found.keys).sorted().compactMap { state.set($0, found[$0]) }
             state.resourceVersion = version
             state.lists += 1
             return removed + kept
@@ -171,11 +173,11 @@ extension Informer {
         let key = Self.key(of: object)
         commit { state in
             state.advance(to: object.resourceVersion)
-            return [state.set(key, value)].compactMap { $0 }
+            return state.set(key, value).map { [$0] } ?? []
         }
     }
 
-    /// Makes a change visible, then delivers it.
+    /// Changes the local copy, then calls the handlers with the changes.
     private func commit(_ change: (inout InformerState<Value>) -> [InformerChange<Value>]) {
         handlers.withLock { handlers in
             let changes = state.withLock { change(&$0) }

@@ -8,7 +8,7 @@ enum TimeZones {
     private static let keptMax = 1000
     private static let known = Mutex<[String: ZoneRules]>([:])
 
-    /// Seconds east of Greenwich at a time.
+    /// The offset of a time zone at an instant, in seconds east of UTC.
     static func offset(_ name: String, at seconds: Int64) throws(CELFailure) -> Int64 {
         if name.isEmpty || name == "UTC" { return 0 }
         if name.utf8.contains(UInt8(ascii: ":")) { return try fixed(name) }
@@ -21,7 +21,8 @@ enum TimeZones {
         for part in parts where Int64(part) == nil {
             throw CELFailure("strconv.Atoi: parsing \"\(part)\": invalid syntax")
         }
-        guard let hours = Int64(parts[0]), let minutes = Int64(parts[1]), abs(hours) < 100, abs(minutes) < 100 else {
+        guard let hours = Int64(parts[0]), let minutes = Int64(parts[1]), max(hours.magnitude, minutes.magnitude) < 100
+        else {
             throw CELFailure("unknown time zone \(text)")
         }
         return (hours * 60 + (text.hasPrefix("-") ? -minutes : minutes)) * 60

@@ -34,6 +34,17 @@ enum CELKey: Hashable, Sendable {
     case large(UInt64)
     case string(String)
 
+    /// Compares strings by their bytes, since Swift treats different encodings of one character as equal.
+    static func == (left: CELKey, right: CELKey) -> Bool {
+        switch (left, right) {
+        case (.bool(let a), .bool(let b)): a == b
+        case (.int(let a), .int(let b)): a == b
+        case (.large(let a), .large(let b)): a == b
+        case (.string(let a), .string(let b)): a.utf8.count == b.utf8.count && a.utf8.elementsEqual(b.utf8)
+        default: false
+        }
+    }
+
     /// The map key for a value; nil if the value cannot be a key.
     init?(_ value: CELValue) {
         switch value {
@@ -63,7 +74,7 @@ package struct CELEntries: Sendable {
     private(set) var values: [CELValue] = []
     private var normalized: [CELKey] = []
     private var places: [CELKey: Int] = [:]
-    /// The value of every key that is missing.
+    /// The value that every missing key has, as an array of one element; empty if there is no such value.
     private let fallback: [CELValue]
 
     package init() { fallback = [] }
@@ -80,7 +91,7 @@ package struct CELEntries: Sendable {
 
     func has(_ key: CELKey) -> Bool { place(key) != nil }
 
-    /// Replaces the value if the key exists.
+    /// Adds an entry, or replaces the value if the key exists.
     mutating func set(_ key: CELValue, _ value: CELValue) throws(CELFailure) {
         guard let normal = CELKey(key) else { throw CELFailure("unsupported key type: \(key.runtimeType.name)") }
         if let place = place(normal) {

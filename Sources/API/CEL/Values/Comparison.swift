@@ -45,7 +45,7 @@ enum Comparison {
         case (.string(let a), .string(let b)):
             guard a.utf8.count == b.utf8.count else { return false }
             try budget.take(a.utf8.count >> 4)
-            return a == b
+            return a.utf8.elementsEqual(b.utf8)
         case (.int(let a), .int(let b)): return a == b
         case (.bool(let a), .bool(let b)): return a == b
         case (.null, .null): return true
@@ -64,6 +64,7 @@ enum Comparison {
         }
     }
 
+    /// The less common cases of `equals`: library types, constructed objects, and numbers of different types.
     private static func equalsRarely(
         _ left: CELValue, _ right: CELValue, _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
@@ -165,7 +166,7 @@ extension CELMap {
     }
 }
 
-/// Numbers of different types.
+/// A number of any CEL type, for comparisons between different types.
 private enum Number {
     case whole(Int128)
     case double(Double)

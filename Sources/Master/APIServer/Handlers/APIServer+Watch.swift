@@ -10,8 +10,9 @@ import Objects
 
 /// Where a watch begins.
 enum WatchStart: Sendable {
-    /// All objects of this view, then the later changes.
+    /// The watch first sends all existing objects, read with this freshness, and then the later changes.
     case objects(Freshness)
+    /// The watch sends the changes after this revision; -1 stands for the current revision.
     case after(Revision)
 
     /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.
@@ -82,8 +83,8 @@ extension APIServer {
         let ended = exchange.observer.streams(exchange)
         let labels = [attributes.group, attributes.resource, attributes.version]
         let sink = HTTPWatchSink(
-            exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax,
-            onEvent: { [metrics] in metrics.watchEvents.add(1, labels) },
+            exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax, batch: feed.batch,
+            events: metrics.watchEvents.tally(labels),
             onEnd: {
                 watchers.give(1, by: user.name)
                 ended()

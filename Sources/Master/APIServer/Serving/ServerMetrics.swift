@@ -6,7 +6,7 @@ import NetHTTP
 import Objects
 import Synchronization
 
-/// Counts requests and times; bounds how many are in progress.
+/// The metric families of the API server.
 final class ServerMetrics: Sendable {
     let registry: MetricsRegistry
     let requests: MetricFamily
@@ -56,7 +56,7 @@ final class ServerMetrics: Sendable {
     }
 }
 
-/// Watches one request until its answer.
+/// Records the metrics, the span and the slow-request log line of one request.
 final class RequestObserver: Sendable {
     private let metrics: ServerMetrics
     private let slow: SlowRequests
@@ -77,7 +77,7 @@ final class RequestObserver: Sendable {
         guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
         span?.end(exchange, status: status)
         let labels = Labels(exchange)
-        let dry = exchange.query("dryRun") ?? ""
+        let dry = exchange.query("dryRun").map { $0.isEmpty || $0 == "All" ? $0 : "invalid" } ?? ""
         metrics.requests.add(
             1,
             [
@@ -102,7 +102,7 @@ final class RequestObserver: Sendable {
         waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
 
-    /// The client went away before it was answered.
+    /// Called when the response closes. If no response was sent by then, the request is left out of the metrics.
     func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
 
     /// Records the start of a stream, which counts as in progress until the returned closure is called. `status` is the
@@ -146,6 +146,10 @@ final class RequestObserver: Sendable {
             scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
         }
 
+        private static func isApply(_ request: HTTPRequest) -> Bool {
+            request.header("content-type")?.hasPrefix("application/apply-patch") == true
+        }
+
         /// The `verb` label. As in Kubernetes, writes are labelled by their HTTP method, which alert rules rely on.
         private static func verb(_ attributes: RequestAttributes, _ request: HTTPRequest) -> String {
             if ["exec", "attach", "portforward", "proxy"].contains(attributes.subresource) { return "CONNECT" }
@@ -153,7 +157,7 @@ final class RequestObserver: Sendable {
             case "create": return "POST"
             case "update": return "PUT"
             case "deletecollection": return "DELETE"
-            case "patch": return request.header("content-type")?.contains("apply-patch") == true ? "APPLY" : "PATCH"
+            case "patch": return isApply(request) ? "APPLY" : "PATCH"
             default: return attributes.verb.utf8.count > 20 ? "OTHER" : attributes.verb.uppercased()
             }
         }

@@ -12,15 +12,17 @@ struct Application: Sendable {
 }
 
 extension ResourceStore {
-    /// Writes of this manager are the first step of a migration to server-side apply.
+    /// The field manager of client-side `kubectl apply`. Its writes are tracked, to allow a later switch to server-side
+    /// apply.
     static let clientSideApply = "kubectl-client-side-apply"
 
     /// Merges a configuration into the object, which is created when it is absent.
     func apply(
-        _ call: WriteCall, _ application: Application, _ decoder: BodyDecoder
+        _ given: WriteCall, _ application: Application, _ decoder: BodyDecoder
     ) async throws(StatusError)
         -> WriteOutcome
     {
+        let call = await leased(given)
         if call.subresource == "scale" { throw Status.unsupportedPatchType() }
         let config = try Self.checkedConfig(application.config, call)
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in

@@ -13,7 +13,8 @@ final class HTTPWatchSink: WatchSink {
     private let resource: ResourceSchema
     private let backlogBytesMax: Int
     private let backlog: BacklogShare
-    private let onEvent: @Sendable () -> Void
+    private let batch: ResponseBatch
+    private let events: MetricTally
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
     /// The form of this watch's events.
@@ -22,8 +23,8 @@ final class HTTPWatchSink: WatchSink {
     private let isEnded = Atomic<Bool>(false)
 
     init(
-        _ exchange: Exchange, _ resource: ResourceSchema, backlogBytesMax: Int, onEvent: @escaping @Sendable () -> Void,
-        onEnd: @escaping @Sendable () -> Void
+        _ exchange: Exchange, _ resource: ResourceSchema, backlogBytesMax: Int, batch: ResponseBatch,
+        events: MetricTally, onEnd: @escaping @Sendable () -> Void
     ) {
         self.exchange = exchange
         self.resource = resource
@@ -33,7 +34,8 @@ final class HTTPWatchSink: WatchSink {
         form = FeedEvent.EncodingKey(
             type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
             rows: exchange.rows, includesColumns: false)
-        self.onEvent = onEvent
+        self.batch = batch
+        self.events = events
         self.onEnd = onEnd
     }
 
@@ -43,7 +45,7 @@ final class HTTPWatchSink: WatchSink {
             status: 200, headers: exchange.headers(isProtobuf ? WatchFrame.contentType : "application/json"))
     }
 
-    /// The objects that exist at the start, as ADDED, as fast as the client takes them; then calls `done`. On the
+    /// Sends the existing objects as ADDED events, as fast as the client reads them, and then calls `done`. Runs on the
     /// connection's event loop.
     func sendInitial(_ objects: ArraySlice<FeedObject>, then done: @escaping @Sendable () -> Void) {
         let response = exchange.response
@@ -59,7 +61,7 @@ final class HTTPWatchSink: WatchSink {
         }
     }
 
-    /// Whether this Table event is the first, which names the columns.
+    /// Returns true for the first event of a Table watch, which must include the column definitions; false afterwards.
     private func takesColumns() -> Bool {
         guard case .table = exchange.representation.form else { return false }
         return !sentColumns.exchange(true, ordering: .relaxed)
@@ -75,9 +77,9 @@ final class HTTPWatchSink: WatchSink {
         let columns = takesColumns()
         var key = form
         (key.type, key.includesColumns) = (type, columns)
-        exchange.response.write(
-            event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) })
-        onEvent()
+        let bytes = event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) }
+        exchange.response.write(bytes, batch: batch)
+        events.increment()
         return true
     }
 
@@ -89,7 +91,7 @@ final class HTTPWatchSink: WatchSink {
         case .tooMuch: return false
         case .more:
             response.onWritable { [backlog] in backlog.give() }
-            // The response may have ended in between.
+            // Releases the charge if the response ended meanwhile, since no later callback would release it.
             if response.isFinished { backlog.give() }
             return true
         }
@@ -174,7 +176,7 @@ final class HTTPWatchSink: WatchSink {
         exchange.response.end()
     }
 
-    /// The client went away, or the stream is over.
+    /// Marks the watch as ended and calls `onEnd`, once.
     func end() {
         if !isEnded.exchange(true, ordering: .relaxed) { onEnd() }
     }

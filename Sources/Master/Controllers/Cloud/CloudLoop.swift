@@ -8,7 +8,7 @@ struct CloudLoop: ControllerArea {
     private static let everything = "all"
     private static let roundMilliseconds: Int64 = 10_000
     private let caches: Caches
-    /// nil: there is no cloud provider.
+    /// The control loop; nil if no cloud provider is configured.
     private let loop: Loop?
 
     init(_ setup: ControllerSetup) {
@@ -24,7 +24,7 @@ struct CloudLoop: ControllerArea {
                 }
             ) { _, leader in
                 var performed = await CloudRound(provider: provider, caches: caches, leader: leader).run(given)
-                // Objects that have changed since are looked at in the next round.
+                // A conflict needs no retry, because the next round sees the changed object.
                 performed.failures.removeAll { $0.error.isConflict }
                 performed.again = Self.roundMilliseconds
                 return performed
@@ -50,7 +50,8 @@ private struct CloudRound {
     let caches: Caches
     let leader: ActingLeader
 
-    /// `given`: addresses that this term gave out and that the cache of Services may not show yet.
+    /// `given` holds, by Service key, the addresses that this leader has assigned. The cache of Services may not show
+    /// them yet.
     func run(_ given: Shared<[String: [String]]>) async -> Performed {
         var all = Performed()
         let nodes = caches.nodes.all
@@ -62,7 +63,13 @@ private struct CloudRound {
         given.withLock { $0 = taken }
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
         // A provider that does not answer is asked again in the next round.
-        do throws(CloudError) { _ = try await provider.ensureRoutes(routes) } catch { return all }
+        do throws(CloudError) {
+            _ = try await provider.ensureRoutes(routes)
+        } catch {
+            // One call covers all routes, so one node gets the event.
+            guard let node = nodes.min(by: { $0.name < $1.name }) else { return all }
+            all.merge(await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)"))
+        }
         return all
     }
 
@@ -71,8 +78,13 @@ private struct CloudRound {
             let answer = try await provider.instance(node: node.name, providerID: node.providerID)
             return await leader.perform(CloudPlan.node(node, answer))
         } catch {
-            return Performed()  // the next round asks again
+            // The next round asks again.
+            return await warn(node, "FailedToGetInstance", "Could not get the instance from the provider: \(error)")
         }
+    }
+
+    private func warn(_ node: NodeView, _ reason: String, _ message: String) async -> Performed {
+        await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
     private func balance(_ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]) async -> Performed {

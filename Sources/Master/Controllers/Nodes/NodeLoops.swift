@@ -8,7 +8,8 @@ import Synchronization
 struct NodeLoops: ControllerArea {
     private static let everything = "all"
     private static let garbageMilliseconds: Int64 = 20_000
-    /// A machine may become a master after it became a node.
+    /// The interval between checks of the node roles. No Node event reports that a node's machine has also become a
+    /// master.
     private static let rolesMilliseconds: Int64 = 20_000
     private let caches: Caches
     private let health: Shared<NodeHealth>
@@ -38,20 +39,22 @@ struct NodeLoops: ControllerArea {
             return performed
         }
         garbage = Loop("pod-garbage-collector", setup, width: 1, seed: { [Self.everything] }) { _, leader in
-            let pods = caches.pods.all
             let nodes = caches.nodes.all
+            let existing = Set(nodes.map(\.name))
+            // A running pod on an existing node is never collected.
+            let pods = caches.pods.all { $0.isFinished || $0.isBeingDeleted || !existing.contains($0.nodeName) }
             let now = leader.now()
             let masters = options.masters()
             let bound = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
             let since = missing.withLock { missing in
-                missing.update(named: Set(bound.map(\.nodeName)), existing: Set(nodes.map(\.name)), now: now)
+                missing.update(named: Set(bound.map(\.nodeName)), existing: existing, now: now)
                 return missing.since
             }
             var plan = PodGarbagePlan()
             plan.finishedMax = options.finishedPodsMax
             var performed = await leader.perform(
                 apart: plan.changes(bound, nodes: nodes, missingSince: since, now: now))
-            // Pods that have changed since are judged in the next round.
+            // A conflict needs no retry, because the next round sees the changed pod.
             performed.failures.removeAll { $0.error.isConflict }
             performed.again = Self.garbageMilliseconds
             return performed

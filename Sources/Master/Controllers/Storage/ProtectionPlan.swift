@@ -5,7 +5,7 @@ import API
 enum ProtectionPlan {
     static func claim(_ claim: JSON, pods: [PodView]) -> [Change] {
         let isUsed = pods.contains { pod in
-            // Only scheduled pods can have the volume mounted. A finished pod that is being deleted does not protect
+            // Only scheduled pods can have the volume mounted. A pod that is shut down does not protect
             // its own ephemeral claims.
             guard !pod.nodeName.isEmpty else { return false }
             return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.made.contains(claim.name))
@@ -13,7 +13,8 @@ enum ProtectionPlan {
         return isUsed ? [] : release(claim, "kubernetes.io/pvc-protection", .persistentVolumeClaims)
     }
 
-    /// `node`: where the volume's directory is. The volume stays until the directory is gone.
+    /// Removes a volume's protection finalizer. `node` is the Node that has the volume's directory; a volume with the
+    /// reclaim policy Delete keeps the finalizer until that directory is removed.
     static func volume(_ volume: JSON, node: JSON?) -> [Change] {
         if volume["status", "phase"] == "Bound" { return [] }
         let isDirectory =
@@ -48,9 +49,4 @@ enum ProtectionPlan {
         changed["metadata", "finalizers"] = rest.isEmpty ? JSON?.none : .array(rest.map { .string($0) })
         return [.update(resource, changed)]
     }
-}
-
-extension PodView {
-    /// Its containers have ended, and only finalizers keep its record.
-    var isShutDown: Bool { isBeingDeleted && deletionTime <= 0 || (isBeingDeleted && isFinished) }
 }

@@ -1,5 +1,6 @@
-// Content negotiation: which encoding a body has, which encoding and form (object, Table, metadata only) an answer
-// gets. No I/O. JSON is preferred whenever a client takes it, since stored bytes are JSON and need no work.
+// Content negotiation: determines the encoding of a request body, and the encoding and form (object, Table or metadata
+// only) of the response. No I/O. JSON is preferred whenever the client accepts it, because objects are stored as JSON
+// and need no conversion.
 
 /// One media type with its parameters, as in `Accept` and `Content-Type`.
 package struct MediaType: Sendable, Hashable {
@@ -8,9 +9,14 @@ package struct MediaType: Sendable, Hashable {
     /// The quality value (`q`) in thousandths.
     var quality: Int = 1000
 
+    /// The headers that most clients send. They need no parsing, which is slow with Swift's strings.
+    private static let common: Set<String> = Set(Encoding.mediaTypes).union([
+        "application/merge-patch+json", "application/strategic-merge-patch+json", "application/json-patch+json",
+        "application/apply-patch+yaml"
+    ])
+
     package init?(_ text: some StringProtocol) {
-        // Most headers are one of these, and Swift splits text slowly.
-        if let plain = Encoding.mediaTypes.first(where: { $0.utf8.elementsEqual(text.utf8) }) {
+        if case let plain = String(text), Self.common.contains(plain) {
             (type, parameters) = (plain, [:])
             return
         }
@@ -24,8 +30,14 @@ package struct MediaType: Sendable, Hashable {
             let value =
                 pair[1].hasPrefix("\"") && pair[1].hasSuffix("\"") && pair[1].count > 1
                 ? String(pair[1].dropFirst().dropLast()) : pair[1]
-            if pair[0] == "q" { quality = Int((Double(value) ?? 1) * 1000) } else { parameters[pair[0]] = value }
+            if pair[0] == "q" { quality = Self.quality(value) } else { parameters[pair[0]] = value }
         }
+    }
+
+    /// Reads a quality value. A number outside 0 to 1 counts as the nearer limit, and any other text as 1.
+    private static func quality(_ text: String) -> Int {
+        guard let number = Double(text), !number.isNaN else { return 1000 }
+        return Int(min(max(number, 0), 1) * 1000)
     }
 
     private static func trim(_ text: some StringProtocol) -> String {
@@ -83,7 +95,7 @@ package enum Form: Sendable, Hashable {
     }
 }
 
-/// The form and encoding of an answer.
+/// The form and encoding of a response.
 package struct Representation: Sendable, Hashable {
     package var encoding: Encoding = .json
     package var form: Form = .object
@@ -100,17 +112,18 @@ package struct Representation: Sendable, Hashable {
     package enum Refusal: Error, Hashable {
         /// No clause names a media type that is served.
         case noMediaType
-        /// The media types are served, the asked `as=` is not.
+        /// A media type is supported, but the form that its `as=` parameter requests is not.
         case noForm
     }
 
-    /// The headers of most clients, which all mean whole objects as JSON: they need not be parsed each time.
+    /// The Accept headers that most clients send. All of them select whole objects as JSON, so they need no parsing.
     private static let jsonHeaders = [
         "application/json, */*", "application/json", "application/vnd.kubernetes.protobuf, */*",
         "application/vnd.kubernetes.protobuf,application/json", "*/*"
     ]
 
-    /// The first clause that can be served. Whole objects are protobuf only where no clause takes them as JSON.
+    /// Chooses the first clause of the Accept header that can be served. For whole objects and Tables, a later JSON or
+    /// YAML clause of the same form is preferred to protobuf.
     package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
         if jsonHeaders.contains(accept) { return Representation() }

@@ -56,16 +56,21 @@ struct Scores {
     }
 
     private static func left(_ used: Int64, of room: Int64) -> Int64 {
-        used > room ? 0 : (room &- used) &* 100 / room
+        used > room || used < 0 ? 0 : (room &- used) &* 100 / room
     }
 
-    /// How much the pod evens out the use of CPU and memory: 75 when it changes nothing.
+    /// The used part of a resource, from 0 to 1. A negative sum has overflowed, so it counts as full.
+    private static func part(_ used: Int64, of room: Int64) -> Double {
+        used < 0 ? 1 : min(1, Double(used) / Double(room))
+    }
+
+    /// Scores how much the pod evens out the node's CPU and memory utilization, from 50 to 100. A pod that changes
+    /// nothing scores 75.
     private func balance(_ room: NodeRoom) -> Int64 {
         guard room.cpu > 0, room.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
             let difference =
-                min(1, Double(room.usedCPU &+ cpu) / Double(room.cpu))
-                - min(1, Double(room.usedMemory &+ memory) / Double(room.memory))
+                Self.part(room.usedCPU &+ cpu, of: room.cpu) - Self.part(room.usedMemory &+ memory, of: room.memory)
             return Int64((1 - abs(difference) / 2) * 100)
         }
         return 50 + (50 + evenness(pod.requests.milliCPU, pod.requests.memory) - evenness(0, 0)) / 2
@@ -102,7 +107,7 @@ struct Scores {
             guard let holders = snapshot.images[image] else { continue }
             let share = Double(holders.count) / total
             for (i, slot) in nodes.enumerated() {
-                if let bytes = holders[slot] { sums[i] &+= Int64(Double(bytes) * share) }
+                if let bytes = holders[slot] { sums[i] &+= Int64(min(max(0, Double(bytes)), 1e15) * share) }
             }
         }
         guard sums.contains(where: { $0 > low }) else { return nil }

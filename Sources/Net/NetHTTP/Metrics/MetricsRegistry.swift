@@ -48,7 +48,7 @@ package final class MetricsRegistry: Sendable {
         return text
     }
 
-    /// As `render`, on a thread of the pool: a page of megabytes would hold up all connections of an event loop.
+    /// Like `render`, but on a pool thread, because rendering megabytes would delay all connections of an event loop.
     package func renderInBackground(
         where isWanted: @escaping @Sendable (_ name: String) -> Bool = { _ in true },
         then deliver: @escaping @Sendable (String) -> Void
@@ -79,6 +79,7 @@ package final class MetricFamily: Sendable {
     private let labels: [String]
     private let kind: Kind
     private let series = Mutex<[[String]: Series]>([:])
+    private let tallies = Mutex<[[String]: MetricTally]>([:])
 
     init(name: String, help: String, labels: [String], kind: Kind) {
         self.name = name
@@ -89,6 +90,24 @@ package final class MetricFamily: Sendable {
 
     /// Adds to a counter or gauge. `values` are the label values in the order of the labels.
     package func add(_ amount: Double = 1, _ values: [String] = []) { update(values) { $0.value += amount } }
+
+    /// One series of a counter, for a caller that counts very often: the label values are looked up only once.
+    package func tally(_ values: [String]) -> MetricTally {
+        tallies.withLock { tallies in
+            if let known = tallies[values] { return known }
+            let made = MetricTally()
+            if tallies.count < Self.seriesMax { tallies[values] = made }
+            return made
+        }
+    }
+
+    /// Moves the counts of the tallies into their series.
+    private func addTallies() {
+        for (values, tally) in tallies.withLock({ $0 }) {
+            let count = tally.count.exchange(0, ordering: .relaxed)
+            if count > 0 { add(Double(count), values) }
+        }
+    }
 
     /// Sets a gauge, or a counter that is kept elsewhere.
     package func set(_ value: Double, _ values: [String] = []) { update(values) { $0.value = value } }
@@ -104,7 +123,7 @@ package final class MetricFamily: Sendable {
         }
     }
 
-    /// Sets a histogram that is kept elsewhere; `buckets` as many as the family has, each counted alone.
+    /// Sets a histogram that is maintained elsewhere. `buckets` has one non-cumulative count per bound of the family.
     package func set(buckets: [UInt64], sum: Double, count: UInt64, _ values: [String] = []) {
         guard case .histogram(let bounds) = kind, bounds.count == buckets.count else { return }
         update(values) { $0 = Series(sum: sum, count: count, buckets: buckets) }
@@ -119,12 +138,13 @@ package final class MetricFamily: Sendable {
 
     /// The value of a counter or gauge, the count of a histogram; 0 when there is none.
     package func value(_ values: [String] = []) -> Double {
+        addTallies()
         let one = series.withLock { $0[values] }
         if case .histogram = kind { return Double(one?.count ?? 0) }
         return one?.value ?? 0
     }
 
-    /// The series of a histogram by their label values; each bucket is counted alone.
+    /// The series of a histogram by their label values. The bucket counts are not cumulative.
     package var histograms: [(values: [String], series: (buckets: [UInt64], sum: Double, count: UInt64))] {
         series.withLock { $0 }.map { ($0.key, ($0.value.buckets, $0.value.sum, $0.value.count)) }
     }
@@ -138,6 +158,7 @@ package final class MetricFamily: Sendable {
     }
 
     func render(into text: inout String) {
+        addTallies()
         let all = series.withLock { $0 }
         guard !all.isEmpty else { return }
         text += "# HELP \(name) \(escaped(help, quotes: false))\n# TYPE \(name) \(typeName)\n"
@@ -180,6 +201,13 @@ package final class MetricFamily: Sendable {
     private static func braced(_ pairs: [String]) -> String { pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}" }
 }
 
+/// Counts for one series of a counter, without a lock.
+package final class MetricTally: Sendable {
+    fileprivate let count = Atomic<Int>(0)
+
+    package func increment() { count.wrappingAdd(1, ordering: .relaxed) }
+}
+
 private func number(_ value: Double) -> String {
     if value == value.rounded() && abs(value) < 1e15 { return String(Int64(value)) }
     if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }
@@ -188,12 +216,13 @@ private func number(_ value: Double) -> String {
 
 private func escaped(_ text: String, quotes: Bool) -> String {
     var result = ""
-    for character in text {
+    // By scalar, because CR LF is a single `Character`.
+    for character in text.unicodeScalars {
         switch character {
         case "\\": result += "\\\\"
         case "\n": result += "\\n"
         case "\"" where quotes: result += "\\\""
-        default: result.append(character)
+        default: result.unicodeScalars.append(character)
         }
     }
     return result

@@ -31,10 +31,11 @@ package struct LogStreamer: Sendable {
         let isClosed = Atomic<Bool>(false)
         let flag = ClosedFlag(isClosed)
         response.onClose { flag.close() }
+        let file: OpenFile
         let size: Int64
         let start: Int64
         do throws(FileError) {
-            let file = try LogFile.open(path, of: container)
+            file = try LogFile.open(path, of: container)
             size = try LogFile.endOfLines(file, size: file.status?.size ?? 0)
             start =
                 try options.tailLines.map { lines throws(FileError) in
@@ -44,13 +45,13 @@ package struct LogStreamer: Sendable {
             return response.plain(error.isMissing ? 404 : 500, "failed to open log file: \(error)")
         }
         response.sendHead(status: 200, headers: [("content-type", "text/plain")])
-        // Without `follow` the log ends where it ended when it was asked for, however fast its container writes.
+        // Without `follow`, stop at the file's current end, even if the container keeps writing.
         let end = options.follow ? Int64.max : size
         var cursor = Cursor(offset: start, end: end, budget: options.limitBytes ?? .max)
         do throws(FileError) {
-            try await copy(&cursor, response, flag)
+            try await copy(file, &cursor, response, flag)
         } catch {
-            // The response has begun, so that only a reset can report the error.
+            // Reset the stream, which is the only way to report an error after the headers have been sent.
             return response.reset()
         }
         response.end()
@@ -59,28 +60,31 @@ package struct LogStreamer: Sendable {
     private struct Cursor {
         var offset: Int64
         let end: Int64
+        /// The number of bytes that may still be sent (`limitBytes`).
         var budget: Int
+        /// The start of an incomplete line from the previous block.
         var rest: [UInt8] = []
-        var inode: UInt64 = 0
         var isAtLineStart = true
+
+        mutating func rewind() { (offset, rest) = (0, []) }
     }
 
     private func copy(
-        _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
+        _ first: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
     )
         async throws(FileError)
     {
+        var file = first
         while !flag.isClosed && cursor.budget > 0 {
-            // This comes before reading, so that everything that the container wrote before it ended is read.
+            // Check whether the container runs and whether the file was rotated before reading, so that the file's last
+            // lines are not missed.
             let goesOn = options.follow ? await isRunning() : false
-            let isMore: Bool
-            do throws(FileError) {
-                let file = try LogFile.open(path, of: container)
-                noteRotation(file, &cursor)
-                isMore = try await readAll(file, &cursor, response, flag)
-            } catch {
-                guard error.code == ENOENT && goesOn else { throw error }
-                await pause()
+            let next = try successor(of: file)
+            if let size = file.status?.size, size < cursor.offset { cursor.rewind() }
+            let isMore = try await readAll(file, &cursor, response, flag)
+            if let next {
+                file = next
+                cursor.rewind()
                 continue
             }
             if !goesOn && (!isMore || cursor.offset >= cursor.end) { return }
@@ -90,17 +94,21 @@ package struct LogStreamer: Sendable {
 
     private func pause() async { do { try await Task.sleep(for: Self.pollEvery) } catch { return } }
 
-    /// After a rotation, the file of the same name is a new one and is read from its beginning.
-    private func noteRotation(_ file: OpenFile, _ cursor: inout Cursor) {
-        guard let found = file.status else { return }
-        if cursor.inode != 0 && (found.inode != cursor.inode || found.size < cursor.offset) {
-            cursor.offset = 0
-            cursor.rest = []
+    /// The file that replaced a followed file in a rotation. It is nil while the new file is missing or empty, because
+    /// the runtime may still write to the old one.
+    private func successor(of file: OpenFile) throws(FileError) -> OpenFile? {
+        guard options.follow else { return nil }
+        do throws(FileError) {
+            let named = try LogFile.open(path, of: container)
+            guard let found = named.status, found.size > 0, found.inode != file.status?.inode else { return nil }
+            return named
+        } catch {
+            guard error.code == ENOENT else { throw error }
+            return nil
         }
-        cursor.inode = found.inode
     }
 
-    /// Reads to the present end; true when something was read.
+    /// Sends everything up to the file's current end. Returns whether anything was read.
     private func readAll(
         _ file: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
     )
@@ -122,7 +130,7 @@ package struct LogStreamer: Sendable {
         return isMore
     }
 
-    /// Converts whole lines of the file to the client's format. An incomplete line waits for its rest.
+    /// Converts complete lines to the client's format. An incomplete last line is kept in the cursor for the next call.
     private func translate(_ bytes: ArraySlice<UInt8>, _ cursor: inout Cursor) -> ByteBuffer {
         var out = ByteBuffer()
         var pending = cursor.rest + bytes
@@ -157,7 +165,7 @@ final class ClosedFlag: Sendable {
 }
 
 extension HTTPResponseWriter {
-    /// Returns when the socket takes more, or when the client is gone.
+    /// Waits until the socket can accept more data or the client has disconnected.
     func waitUntilWritable() async {
         guard !isWritable else { return }
         await withCheckedContinuation { continuation in

@@ -6,15 +6,16 @@ import API
 struct StatefulHistory: Sendable {
     static let revisionLabel = "controller-revision-hash"
     private static let hashLabel = "controller.kubernetes.io/hash"
-    /// Characters of the set's name in a revision's name.
+    /// The maximum length of the StatefulSet's name within a revision's name.
     private static let nameMax = 223
 
     let set: JSON
     private let revisions: [JSON]
+    /// The newest revision that has the StatefulSet's current pod template.
     private let same: JSON?
     private let orphans: [JSON]
 
-    /// `revisions`: those of the set and those without an owner.
+    /// `revisions` are the StatefulSet's own revisions and the orphans that it might adopt.
     init(_ set: JSON, _ revisions: [JSON]) {
         self.set = set
         self.revisions = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
@@ -41,7 +42,7 @@ struct StatefulHistory: Sendable {
     /// Adopts the revisions that an earlier set of the name left, then makes the template's revision the last one.
     func changes() -> [Change] {
         if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .statefulSets, StatefulPlan.kind) }
-        let next = (revisions.last?.number("revision") ?? 0) + 1
+        let next = Revision.next(after: revisions.last?.number("revision") ?? 0)
         guard var same else { return [.create(.controllerRevisions, make(next))] }
         guard same.name != revisions.last?.name else { return [] }
         same["revision"] = .int(next)
