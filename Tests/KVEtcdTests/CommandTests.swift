@@ -103,13 +103,13 @@ struct CommandTests {
             for name in ["b", "a"] { members.kill(name, "KILL") }
             // Recovery is refused while one of the other members may still serve.
             let early = members.tern("member recover --data-dir a --name a --accept-data-loss")
-            #expect(early.contains("RUNS:  c: ") && early.contains("nothing was changed"), "\(early)")
+            #expect(early.contains("STILL RUNNING: c answers at ") && early.contains("nothing was changed"), "\(early)")
             #expect(early.contains("[exit ") && access("\(members.data("a")).before-recovery-1", F_OK) != 0)
             members.kill("c", "KILL")
             let asked = members.tern("member recover --data-dir a --name a")
-            #expect(asked.contains("new:   one voter, a;") && asked.contains("shut out: b, c"), "\(asked)")
+            #expect(asked.contains("new:   one voter, a;") && asked.contains("removed members: b, c"), "\(asked)")
             #expect(asked.contains(#/last:  entry \d+ of term [1-9]\d*;/#), "\(asked)")
-            #expect(asked.contains("yours: stop them and never start them"), "\(asked)")
+            #expect(asked.contains("to do: stop the removed members and never start them"), "\(asked)")
             #expect(asked.contains("nothing was changed") && asked.contains("[exit "), "\(asked)")
             let done = members.tern("member recover --data-dir a --name a --accept-data-loss")
             #expect(done.contains("done: revision 10000000"), "\(done)")

@@ -222,14 +222,14 @@ private func claim(
                 // Another kubelet goes on where this one ended.
                 try await withKubelet(root, client, group) { executor in
                     #expect(executor.claims.areUsed)
-                    executor.claims.keep(["b"])
+                    executor.claims.releaseAll(except: ["b"])
                     try await eventually("the first pod no longer uses the claim") {
                         try JSON.parse(try Files.read(root + "/lib/claims/u1.json"))["pods"] == ["b"]
                     }
                     #expect(driver.takeLog() == [])
                     try await eventually { driver.registration == "true" }
                     try await eventually {
-                        executor.claims.keep([])
+                        executor.claims.releaseAll(except: [])
                         return !executor.claims.areUsed
                     }
                     #expect(driver.takeLog().last == "NodeUnprepareResources shared")
@@ -340,7 +340,7 @@ private func claim(
                     async let fourth = run(.prepare, user("b2", of: "shared-b"), executor)
                     // The later pods wait for the first ones by now, and the releases wait behind them.
                     try await Task.sleep(for: .milliseconds(100))
-                    executor.claims.keep(["a2", "b2"])
+                    executor.claims.releaseAll(except: ["a2", "b2"])
                     driver.hold("")
                     for outcome in await [first, second, third, fourth] { #expect(isPrepared(outcome)) }
                 }
@@ -361,7 +361,7 @@ private func claim(
                     try await eventually { driver.registration == "true" }
                     #expect(isPrepared(await run(.prepare, user("a", of: "old"), executor)))
                     driver.hold("old")
-                    executor.claims.keep(["b"])
+                    executor.claims.releaseAll(except: ["b"])
                     async let next = run(.prepare, user("b", of: "new"), executor)
                     try await eventually { driver.isHolding }
                     // A pod that comes later has its device before.

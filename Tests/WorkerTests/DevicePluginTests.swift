@@ -158,8 +158,8 @@ struct DevicePluginTests {
             let first = bench.kubelet()
             try await bench.with(first, plugin) {
                 #expect(first.counts["example.com/card"] == DeviceCount(all: 4, healthy: 3))
-                try await first.give(pod("one", cards: 2))
-                try await first.give(pod("one", cards: 2))
+                try await first.assign(pod("one", cards: 2))
+                try await first.assign(pod("one", cards: 2))
                 #expect(plugin.allocated.withLock { $0 } == [["a", "b"]])
                 let access = try await first.access("c", of: "one")
                 #expect(access.environment == ["CARDS": "a,b"])
@@ -171,10 +171,10 @@ struct DevicePluginTests {
             try second.restore(["broken", "one", "unknown"])
             try await bench.with(second, plugin) {
                 let shortage = DeviceShortage(resource: "example.com/card", wanted: 2, available: 1)
-                await #expect(throws: shortage) { try await second.give(pod("two", cards: 2)) }
+                await #expect(throws: shortage) { try await second.assign(pod("two", cards: 2)) }
                 #expect(try await second.access("c", of: "one").environment == ["CARDS": "a,b"])
-                second.keep(["two"])
-                try await second.give(pod("two", cards: 3))
+                second.releaseAll(except: ["two"])
+                try await second.assign(pod("two", cards: 3))
             }
             try await bench.group.shutdownGracefully()
         }
@@ -186,7 +186,7 @@ struct DevicePluginTests {
             let disk = try LoopDisk(root, at: root + "/pods")
             let bench = PluginBench(root: root)
             let plugins = bench.kubelet()
-            try await bench.with(plugins, CardPlugin(["a": true])) { try await plugins.give(pod("one", cards: 1)) }
+            try await bench.with(plugins, CardPlugin(["a": true])) { try await plugins.assign(pod("one", cards: 1)) }
             #expect(try disk.notesAfterPowerCut(["one/tern-devices.json"]).count == 1)
             try await bench.group.shutdownGracefully()
         }
@@ -209,7 +209,7 @@ struct DevicePluginTests {
             _ = try await server.start()
             let running = [Task { await executor.drivers.run() }, Task { await executor.devices.run() }]
             try await eventually("the card is counted") { executor.devices.counts["example.com/card"]?.healthy == 1 }
-            try await executor.devices.give(pod("one", cards: 1))
+            try await executor.devices.assign(pod("one", cards: 1))
             #expect(try await executor.devices.access("c", of: "one").environment == ["CARDS": "a"])
             for task in running { task.cancel() }
             for task in running { await task.value }
@@ -224,7 +224,7 @@ struct DevicePluginTests {
             let bench = PluginBench(root: root)
             let (plugins, plugin) = (bench.kubelet(), CardPlugin(["a": true, "b": true]))
             try await bench.with(plugins, plugin) {
-                try await plugins.give(pod("one", cards: 1, initial: 2))
+                try await plugins.assign(pod("one", cards: 1, initial: 2))
                 #expect(plugin.allocated.withLock { $0 } == [["a", "b"], ["a"]])
             }
             try await bench.group.shutdownGracefully()

@@ -45,7 +45,7 @@ struct CPUSetTests {
 
 struct CPULedgerTests {
     private func given(_ ledger: inout CPULedger, _ pod: JSON) -> [String: String] {
-        do throws(CPUShortage) { try ledger.give(PodSpec(pod)) } catch { return ["error": "\(error.available)"] }
+        do throws(CPUShortage) { try ledger.assign(PodSpec(pod)) } catch { return ["error": "\(error.available)"] }
         return (ledger.grants[pod.uid] ?? [:]).mapValues(\.text)
     }
 
@@ -57,7 +57,7 @@ struct CPULedgerTests {
         ]
         #expect(rows == [["c0": "4"], ["c0": "1,5"], ["c0": "2-3,6-7"], [:], ["error": "0"]])
         #expect(ledger.shared.text == "0")
-        ledger.keep(["core"])
+        ledger.releaseAll(except: ["core"])
         #expect(ledger.shared.text == "0,2-4,6-7")
     }
 
@@ -93,7 +93,7 @@ struct ExclusiveCPUTests {
                     logger: Logger(label: "test"))
             }
             let cpus = make()
-            try await cpus.give(PodSpec(pod("p", "2")))
+            try await cpus.assign(PodSpec(pod("p", "2")))
             #expect(runtime.state.withLock { $0.updates.map(\.processors) } == ["0,2-4,6-7"])
             let later = make()
             try later.restore()
@@ -121,7 +121,7 @@ struct ExclusiveCPUTests {
                 $0.refused["containers"] = RuntimeError(code: 14, message: "away")
             }
             // No shortage, which would refuse the pod for good.
-            await #expect(throws: RuntimeError.self) { try await cpus.give(PodSpec(pod("p", "2"))) }
+            await #expect(throws: RuntimeError.self) { try await cpus.assign(PodSpec(pod("p", "2"))) }
             runtime.state.withLock { $0.refused = [:] }
             // The kubelet may have been started anew meanwhile.
             let later = ExclusiveCPUs(
@@ -129,7 +129,7 @@ struct ExclusiveCPUTests {
                 logger: Logger(label: "test"))
             try later.restore()
             for (count, kubelet) in [later, cpus].enumerated() {
-                try await kubelet.give(PodSpec(pod("p", "2")))
+                try await kubelet.assign(PodSpec(pod("p", "2")))
                 #expect(
                     runtime.state.withLock { $0.updates.map(\.processors) }
                         == Array(repeating: "0,2-4,6-7", count: count + 1))

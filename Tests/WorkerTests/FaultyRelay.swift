@@ -38,7 +38,7 @@ final class FaultyRelay: Sendable {
 
     private func accept() async {
         do {
-            try await PatientThread.run("relay", "connections", seconds: 600) { [self] in
+            try await TimedFileOperation.run("relay", "connections", seconds: 600) { [self] in
                 defer { close(listener) }
                 while !isOver.load(ordering: .relaxed) {
                     var wait = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
@@ -56,7 +56,7 @@ final class FaultyRelay: Sendable {
 
     private func relay(_ client: Int32, _ server: Int32) async {
         do {
-            try await PatientThread.run("relay", "a connection", seconds: 600) { [self] in
+            try await TimedFileOperation.run("relay", "a connection", seconds: 600) { [self] in
                 copy(client, server)
                 close(client)
                 close(server)

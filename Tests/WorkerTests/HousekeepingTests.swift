@@ -116,7 +116,7 @@ private func keepHouse(
     loop.tell(.all(pods))
     let running = Task { await loop.run() }
     // Its first look at the runtime must not meet the work.
-    while loop.lookedAt == nil { await Task.yield() }
+    while loop.polledAt == nil { await Task.yield() }
     await work(Housekeeping(executor: executor, loop: loop, logger: logger))
     loop.stop()
     await running.value

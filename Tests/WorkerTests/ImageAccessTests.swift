@@ -121,17 +121,17 @@ struct ImageAccessTests {
 struct ImageUseTests {
     @Test func `an image that a container is about to be made of stays, also right after`() {
         var uses = ImageUses()
-        var found = [uses.take("r/a:1", for: "pod")]
-        let look = uses.beginLook()
-        found.append(uses.beginRemoval(["r/b:1", "r/a:1"], seenUnused: look))
+        var found = [uses.protect("r/a:1", for: "pod")]
+        let look = uses.beginScan()
+        found.append(uses.beginRemoval(["r/b:1", "r/a:1"], unusedInScan: look))
         uses.release("pod")
-        found.append(uses.beginRemoval(["r/a:1"], seenUnused: look))
-        uses.endLook(look)
-        let next = uses.beginLook()
-        found.append(uses.beginRemoval(["r/a:1"], seenUnused: next))
-        found.append(uses.take("r/a:1", for: "late"))
+        found.append(uses.beginRemoval(["r/a:1"], unusedInScan: look))
+        uses.endScan(look)
+        let next = uses.beginScan()
+        found.append(uses.beginRemoval(["r/a:1"], unusedInScan: next))
+        found.append(uses.protect("r/a:1", for: "late"))
         uses.endRemoval(["r/a:1"])
-        found.append(uses.take("r/a:1", for: "late"))
+        found.append(uses.protect("r/a:1", for: "late"))
         #expect(found == [true, false, false, true, false, true])
     }
 

@@ -276,7 +276,7 @@ struct KubeletEffectTests {
     @Test func `a file operation that hangs ends its wait with an error`() async {
         let server = DeadServer()
         await #expect(throws: FileError("stat", "/dead", ETIMEDOUT)) {
-            try await PatientThread.run("stat", "/dead", seconds: 0) {
+            try await TimedFileOperation.run("stat", "/dead", seconds: 0) {
                 while !server.isBack.load(ordering: .relaxed) { usleep(1000) }
             }
         }

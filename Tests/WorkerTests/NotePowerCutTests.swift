@@ -44,7 +44,7 @@ struct NotePowerCutTests {
             handler.hasUserNamespaces = true
             abilities.handlers = [handler]
             let users = UserNamespaces(rootDirectory: root, ids: UserRanges.everything, logger: logger)
-            _ = try users.give("u1", handler: "", abilities)
+            _ = try users.assign("u1", handler: "", abilities)
         }
         #expect(found == notes)
     }
@@ -63,9 +63,9 @@ struct NotePowerCutTests {
             let processors = CPULedger(CPUTopology(Dictionary(uniqueKeysWithValues: places)), reserved: [0])
             try await ExclusiveCPUs(
                 processors, rootDirectory: root, runtime: ActingRuntime(), nodeName: "n", logger: logger
-            ).give(spec)
+            ).assign(spec)
             let memory = MemoryLedger(MachineMemory([0: ["memory": 1 << 30]]), reserved: [:])
-            try MemoryKeeper(memory, rootDirectory: root, logger: logger).give(spec, near: [:])
+            try MemoryKeeper(memory, rootDirectory: root, logger: logger).assign(spec, near: [:])
         }
         #expect(found == notes)
     }

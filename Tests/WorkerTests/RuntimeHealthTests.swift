@@ -19,16 +19,16 @@ struct RuntimeHealthTests {
     @Test func `a runtime that is silent for less than thirty seconds leaves the node ready`() {
         var health = RuntimeHealth()
         health.answered(good, now: start)
-        #expect(health.problem(lookedAt: start, now: start + .seconds(30)) == nil)
+        #expect(health.problem(polledAt: start, now: start + .seconds(30)) == nil)
         #expect(
-            health.problem(lookedAt: start, now: start + .seconds(31)) == "container runtime is down")
+            health.problem(polledAt: start, now: start + .seconds(31)) == "container runtime is down")
         health.answered(good, now: start + .seconds(40))
-        #expect(health.problem(lookedAt: start, now: start + .seconds(40)) == nil)
+        #expect(health.problem(polledAt: start, now: start + .seconds(40)) == nil)
     }
 
     @Test func `before the first answer the node is not ready`() {
         #expect(
-            RuntimeHealth().problem(lookedAt: nil, now: start)
+            RuntimeHealth().problem(polledAt: nil, now: start)
                 == "[container runtime status check may not have completed yet, "
                 + "PLEG is not healthy: pleg has yet to be successful]")
     }
@@ -37,25 +37,25 @@ struct RuntimeHealthTests {
         var health = RuntimeHealth()
         health.answered([Self.condition("RuntimeReady", true), Self.condition("NetworkReady", false)], now: start)
         #expect(
-            health.problem(lookedAt: start, now: start)
+            health.problem(polledAt: start, now: start)
                 == "container runtime network not ready: NetworkReady=false reason:NotYet "
                 + "message:cni plugin not initialized")
         health.answered(good, now: start + 1)
-        #expect(health.problem(lookedAt: start, now: start + 1) == nil)
+        #expect(health.problem(polledAt: start, now: start + 1) == nil)
     }
 
     @Test func `a runtime without a place for pods' groups makes the node unready`() {
         var health = RuntimeHealth()
         health.answered(good, groupProblem: "no driver", now: start)
-        #expect(health.problem(lookedAt: start, now: start) == "container runtime not ready: no driver")
+        #expect(health.problem(polledAt: start, now: start) == "container runtime not ready: no driver")
         health.answered(good, now: start)
-        #expect(health.problem(lookedAt: start, now: start) == nil)
+        #expect(health.problem(polledAt: start, now: start) == nil)
     }
 
     @Test func `a runtime's other conditions leave the node ready`() {
         var health = RuntimeHealth()
         health.answered(good + [Self.condition("ContainerdHasNoDeprecationWarnings", false)], now: start)
-        #expect(health.problem(lookedAt: start, now: start) == nil)
+        #expect(health.problem(polledAt: start, now: start) == nil)
     }
 
     @Test func `pods that were not seen for three minutes make the node unready`() {
@@ -63,7 +63,7 @@ struct RuntimeHealthTests {
         let later = start + .seconds(185)
         health.answered(good, now: later)
         #expect(
-            health.problem(lookedAt: start, now: later)
+            health.problem(polledAt: start, now: later)
                 == "PLEG is not healthy: pleg was last seen active 3m5s ago; threshold is 3m0s")
     }
 }

@@ -152,8 +152,8 @@ struct PodAlignmentTests {
         let alignment = alignment(2, .singleNode)
         #expect(nodes(alignment, spec) == ["i": "0", "c": "1", "d": "0"])
         var cpus = try #require(alignment.cpus)
-        try cpus.give(spec, near: ["c": mask(1), "d": mask(0), "i": mask(1)])
-        #expect(["i", "c", "d"].map { cpus.of("a", $0)?.text } == ["2", "2-3", "1"])
+        try cpus.assign(spec, near: ["c": mask(1), "d": mask(0), "i": mask(1)])
+        #expect(["i", "c", "d"].map { cpus.assignedCPUs(of: "a", $0)?.text } == ["2", "2-3", "1"])
     }
 
     @Test func `a plugin that names nodes which the machine lacks does no harm`() {
@@ -174,41 +174,42 @@ struct PodAlignmentTests {
             return PodSpec(pod)
         }
         #expect(nodes(alignment, card("p")) == ["c": "0"])
-        alignment.devices.give("q", ["c": [DeviceGrant(resource: "example.com/card", ids: ["a"])]])
+        alignment.devices.assign("q", ["c": [DeviceGrant(resource: "example.com/card", ids: ["a"])]])
         #expect(nodes(alignment, card("p")) == ["c": "1"])
     }
 }
 
 struct MemoryLedgerTests {
-    private func give(_ ledger: inout MemoryLedger, _ spec: PodSpec) -> String {
+    private func assign(_ ledger: inout MemoryLedger, _ spec: PodSpec) -> String {
         do throws(MemoryShortage) {
-            for container in spec.takers { try ledger.give(container, of: spec, near: nil) }
+            for container in spec.allocationOrder { try ledger.assign(container, of: spec, near: nil) }
         } catch { return "short" }
-        return spec.takers.compactMap { ledger.of(spec.uid, $0.name)?.text }.joined(separator: " ")
+        return spec.allocationOrder.compactMap { ledger.pinnedNodes(of: spec.uid, $0.name)?.text }.joined(
+            separator: " ")
     }
 
     @Test func `a node serves single containers or a group, never both`() {
         var ledger = MemoryLedger(machine(4).1, reserved: [0: ["memory": 64 << 20]])
-        #expect(give(&ledger, pod("a", [("c", 1, "900Mi")])) == "1")
-        #expect(give(&ledger, pod("b", [("c", 1, "1500Mi")])) == "0,2")
-        #expect(give(&ledger, pod("c", [("c", 1, "100Mi")])) == "3")
-        #expect(give(&ledger, pod("d", [("c", 1, "900Mi")])) == "short")
-        ledger.keep(["b"])
-        #expect(give(&ledger, pod("d", [("c", 1, "900Mi")])) == "1")
-        #expect(give(&ledger, pod("e", [("c", 1, "8Ei")])) == "short")
+        #expect(assign(&ledger, pod("a", [("c", 1, "900Mi")])) == "1")
+        #expect(assign(&ledger, pod("b", [("c", 1, "1500Mi")])) == "0,2")
+        #expect(assign(&ledger, pod("c", [("c", 1, "100Mi")])) == "3")
+        #expect(assign(&ledger, pod("d", [("c", 1, "900Mi")])) == "short")
+        ledger.releaseAll(except: ["b"])
+        #expect(assign(&ledger, pod("d", [("c", 1, "900Mi")])) == "1")
+        #expect(assign(&ledger, pod("e", [("c", 1, "8Ei")])) == "short")
     }
 
     @Test func `init containers and apps share their memory, huge pages count apart`() {
         var ledger = MemoryLedger(machine(1).1, reserved: [0: ["memory": 64 << 20]])
-        #expect(give(&ledger, pod("a", [("i", 1, "800Mi"), ("c", 1, "800Mi")], initial: 1)) == "0 0")
+        #expect(assign(&ledger, pod("a", [("i", 1, "800Mi"), ("c", 1, "800Mi")], initial: 1)) == "0 0")
         let amounts: JSON = ["cpu": "1", "memory": "1Mi", "hugepages-2Mi": "64Mi"]
         func pages(_ uid: String) -> PodSpec {
             var pod = testPod(["containers": [["name": "c", "resources": ["requests": amounts, "limits": amounts]]]])
             pod["metadata", "uid"] = .string(uid)
             return PodSpec(pod)
         }
-        #expect(give(&ledger, pages("b")) == "0")
-        #expect(give(&ledger, pages("c")) == "short")
+        #expect(assign(&ledger, pages("b")) == "0")
+        #expect(assign(&ledger, pages("c")) == "short")
     }
 
     @Test(arguments: 0..<100 as Range<UInt64>) func `no node gives away more than it has`(seed: UInt64) {
@@ -220,9 +221,9 @@ struct MemoryLedgerTests {
             let containers = (0..<Int.random(in: 1...3, using: &dice)).map {
                 (name: "c\($0)", cpu: 1, memory: "\(Int.random(in: 1...1500, using: &dice))Mi")
             }
-            _ = give(&ledger, pod(uid, containers))
+            _ = assign(&ledger, pod(uid, containers))
             if Bool.random(using: &dice) {
-                ledger.keep(Set(ledger.grants.keys.filter { _ in Bool.random(using: &dice) }))
+                ledger.releaseAll(except: Set(ledger.grants.keys.filter { _ in Bool.random(using: &dice) }))
             }
             let groups = Dictionary(grouping: ledger.grants.values.joined(), by: \.nodes)
             for (nodes, grants) in groups {

@@ -11,11 +11,11 @@ import Testing
 struct UserRangeTests {
     @Test func `no two pods share ids, and a free range comes back last`() throws {
         var ranges = UserRanges(0...(4 * 65_536 - 1))
-        var given = ["a", "a", "b"].map { ranges.give($0)?.first }
+        var given = ["a", "a", "b"].map { ranges.assign($0)?.first }
         ranges.release("a")
-        given += ["c", "d", "e"].map { ranges.give($0)?.first }
+        given += ["c", "d", "e"].map { ranges.assign($0)?.first }
         ranges.release("c")
-        given.append(ranges.give("e")?.first)
+        given.append(ranges.assign("e")?.first)
         #expect(given == [65_536, 65_536, 131_072, 196_608, 65_536, nil, 196_608])
     }
 
@@ -26,13 +26,13 @@ struct UserRangeTests {
         ]
         let taken = rows.map { ranges.restore(UserRange(first: $0.0), of: $0.1) }
         #expect(taken == [true, true, false, false, false, false])
-        let next = ranges.give("b")
+        let next = ranges.assign("b")
         #expect(next == UserRange(first: 196_608))
     }
 
     @Test func `the range with the highest id is not given, since the kernel refuses it`() {
         var (ranges, none) = (UserRanges((UInt32.max - 131_071)...UInt32.max), UserRanges(0...0))
-        let given = [ranges.give("a"), ranges.give("b"), none.give("a")]
+        let given = [ranges.assign("a"), ranges.assign("b"), none.assign("a")]
         #expect(given == [UserRange(first: UInt32.max - 131_071), nil, nil])
     }
 
@@ -82,7 +82,7 @@ struct UserNamespaceTests {
                 rootDirectory: bench.root + "/lib", ids: UserRanges.everything, logger: Logger(label: "test"))
             later.restore(["u1"])
             #expect(later.range(of: "u1") == range)
-            let next = try later.give("u2", handler: "", abilities())
+            let next = try later.assign("u2", handler: "", abilities())
             #expect(next == UserRange(first: 131_072))
             _ = await bench.executor.run(.cleanUp, bench.context(pod))
             #expect(bench.executor.users.range(of: "u1") == nil)
@@ -94,9 +94,11 @@ struct UserNamespaceTests {
             try Files.makeDirectory(bench.root + "/lib/pods/old")
             try Files.write("{}", to: bench.root + "/lib/pods/old/userns")
             bench.executor.users.restore(["old"])
-            #expect(throws: ConfigurationError.self) { try bench.executor.users.give("new", handler: "", abilities()) }
+            #expect(throws: ConfigurationError.self) {
+                try bench.executor.users.assign("new", handler: "", abilities())
+            }
             bench.executor.users.release("old")
-            let range = try bench.executor.users.give("new", handler: "", abilities())
+            let range = try bench.executor.users.assign("new", handler: "", abilities())
             #expect(range.first == 65_536)
         }
     }

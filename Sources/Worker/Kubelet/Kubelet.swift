@@ -76,7 +76,7 @@ package final class Kubelet: Sendable {
         self.eviction = eviction
         agent = NodeAgent(
             configuration: configuration, facts: facts, client: client, runtime: runtime, groups: executor.groups,
-            lookedAt: { loop.lookedAt }, pressures: { eviction.pressures },
+            polledAt: { loop.polledAt }, pressures: { eviction.pressures },
             devices: { executor.devices.counts }, volumesInUse: { executor.driverVolumes.inUse },
             isShuttingDown: { loop.isShuttingDown }, events: executor.events, logger: logger,
             onNode: { executor.note(node: $0) }, onPodCIDRs: onPodCIDRs)
@@ -112,7 +112,7 @@ package final class Kubelet: Sendable {
         protectFromMemoryShortage()
         executor.driverVolumes.restore()
         if let server { _ = try await server.start() }
-        let health = configuration.healthPort.map { [loop] in HealthPort(port: $0) { loop.lookedAt } }
+        let health = configuration.healthPort.map { [loop] in HealthPort(port: $0) { loop.polledAt } }
         let healthServer = await health?.start(group: prober.group, logger: logger)
         logger.info("kubelet started", metadata: ["node": "\(configuration.nodeName)"])
         await withTaskGroup(of: Void.self) { group in

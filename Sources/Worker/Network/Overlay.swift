@@ -84,15 +84,15 @@ package final class Overlay {
     }
 
     /// Chooses a VNI that no other device uses on the same port, as the kernel requires. It prefers the default VNI,
-    /// because nodes of earlier releases support no other. Throws if the operator's choice, `wish`, is taken.
+    /// because nodes of earlier releases support no other. Throws if the operator's choice, `configured`, is taken.
     private static func freeNumber(
-        _ wish: UInt32?, _ links: Links
+        _ configured: UInt32?, _ links: Links
     ) throws(NetlinkError) -> (number: UInt32, rival: String?) {
         let others = try links.tunnels().filter { $0.name != device && $0.port == vxlanPort }
-        let wanted = wish ?? OverlayPeer.usualTunnelNumber
+        let wanted = configured ?? OverlayPeer.usualTunnelNumber
         guard let rival = others.first(where: { $0.number == wanted })?.name else { return (wanted, nil) }
         let taken = Set(others.map(\.number))
-        guard wish == nil, let free = otherNumbers.first(where: { !taken.contains($0) }) else {
+        guard configured == nil, let free = otherNumbers.first(where: { !taken.contains($0) }) else {
             throw NetlinkError(request: "make \(device): \(rival) has the tunnel number \(wanted)", errno: EEXIST)
         }
         return (free, rival)

@@ -121,7 +121,7 @@ private final class AnnouncerLoop {
     private let logger: Logger
     private var networks: [NetworkDevice: Network] = [:]
     private var arranged = AnnouncedAddresses()
-    private var nextLook: Int64 = 0
+    private var nextCheck: Int64 = 0
     private var lastError = ""
     /// The addresses that another machine also uses, each with the time at which that was first seen, or nil once it
     /// has been reported.
@@ -137,7 +137,7 @@ private final class AnnouncerLoop {
             let content = mailbox.take()
             if content.isStopped { return leave() }
             let now = Self.milliseconds()
-            if content.addresses != arranged || (now >= nextLook && !arranged.known.isEmpty) {
+            if content.addresses != arranged || (now >= nextCheck && !arranged.known.isEmpty) {
                 arrange(content.addresses, now)
             }
             for device in networks.keys { work(device) }
@@ -150,7 +150,7 @@ private final class AnnouncerLoop {
     private func wait() {
         let ports = networks.values.flatMap { $0.port.descriptors }
         var waits = ([mailbox.reader] + ports).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        let dues = networks.values.compactMap(\.group.due) + (arranged.known.isEmpty ? [] : [nextLook])
+        let dues = networks.values.compactMap(\.group.due) + (arranged.known.isEmpty ? [] : [nextCheck])
         let pause = dues.min().map { Int32(clamping: max(0, $0 - Self.milliseconds())) } ?? -1
         poll(&waits, nfds_t(waits.count), pause)
     }
@@ -159,7 +159,7 @@ private final class AnnouncerLoop {
     /// serve to each device's election.
     private func arrange(_ wanted: AnnouncedAddresses, _ now: Int64) {
         arranged = wanted
-        nextLook = now + Self.lookMilliseconds
+        nextCheck = now + Self.lookMilliseconds
         do {
             let places = try NetworkDevices.carrying(wanted.known, nodeAddress: nodeAddress)
             for (device, network) in networks where places[device] == nil {

@@ -10,7 +10,7 @@ import Synchronization
 package final class NetworkAgent: Sendable {
     static let retryAfter: Duration = .seconds(1)
     /// How often the kernel is asked whether routes or devices have vanished.
-    private static let lookEvery: Duration = .seconds(2)
+    private static let checkInterval: Duration = .seconds(2)
 
     private let configuration: WorkerConfiguration
     private let client: any ObjectClient
@@ -163,7 +163,7 @@ package final class NetworkAgent: Sendable {
         do {
             let losses = try LinkLosses()
             while !Task.isCancelled {
-                try await Task.sleep(for: Self.lookEvery)
+                try await Task.sleep(for: Self.checkInterval)
                 guard losses.happened(on: devices.withLock { $0 }) else { continue }
                 isDamaged.withLock { $0 = true }
                 waker.yield()

@@ -6,7 +6,7 @@ import Network
 import Proxy
 
 struct TableWatch {
-    static let lookEvery: Duration = .seconds(10)
+    static let checkInterval: Duration = .seconds(10)
     private let families: [IPFamily]
     private let logger: Logger
 
@@ -16,7 +16,7 @@ struct TableWatch {
     /// Runs until the task is cancelled; calls `repair` when the node's table is gone.
     func run(_ repair: @Sendable () throws -> Void) async {
         while !Task.isCancelled {
-            do { try await Task.sleep(for: Self.lookEvery) } catch { return }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
             do {
                 let socket = try NetfilterSocket()
                 if try families.allSatisfy({ try socket.hasTable(NodeTable.name, $0) }) { continue }

@@ -29,7 +29,7 @@ struct DashboardCommand: AsyncParsableCommand {
         let key = SymmetricKey(size: .bits128).withUnsafeBytes { bytes in
             bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         }
-        let service = DashboardDoor(gate: DashboardGate(key: key), cluster: access)
+        let service = DashboardProxy(gate: DashboardGate(key: key), cluster: access)
         let (server, bound) = try await Self.listen(port.map { [$0] } ?? [Self.portDefault, 0], service)
         say("http://127.0.0.1:\(bound)/?key=\(key)")
         await Signals.wait()
@@ -38,7 +38,7 @@ struct DashboardCommand: AsyncParsableCommand {
     }
 
     /// Listens on the first port that is free.
-    private static func listen(_ ports: [Int], _ service: DashboardDoor) async throws -> (HTTPServer, Int) {
+    private static func listen(_ ports: [Int], _ service: DashboardProxy) async throws -> (HTTPServer, Int) {
         var failure = ""
         for port in ports {
             let server = HTTPServer(

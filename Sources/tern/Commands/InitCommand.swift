@@ -88,8 +88,8 @@ struct InitCommand: AsyncParsableCommand {
             try await machine.addWorker(beside: name, address: own, access, options: workerOptions)
         }
         try await printCommands(access, others)
-        MachineFirewall.tellPorts(settings)
-        move?.tellWorkers(address)
+        MachineFirewall.printPortCommand(settings)
+        move?.printWorkerUpdate(address)
         await access.client.shutdown()
     }
 

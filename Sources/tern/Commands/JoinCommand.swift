@@ -188,7 +188,7 @@ struct JoinCommand: AsyncParsableCommand {
         } else {
             say("This machine is set up. Start the worker as root:\n  \(machine.command(.worker))")
         }
-        MachineFirewall.tellPorts(settings)
+        MachineFirewall.printPortCommand(settings)
         if !flags.contains("--open-firewall") { MachineFirewall.tell(settings) }
     }
 }

@@ -250,7 +250,7 @@ struct MasterCommand: AsyncParsableCommand {
         let keeping = Task { await beside?.keepRunning() }
         ProcessMemory.keepSmall(freeBytesMin: 8 << 20)
         await Signals.wait()
-        ProgramRestart.tellEnd()
+        ProgramRestart.notifyStopping()
         logger.info("stopping")
         keeping.cancel()
         async let ended: Void? = beside?.stop()

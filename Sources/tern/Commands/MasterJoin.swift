@@ -217,7 +217,7 @@ struct MasterJoin {
     }
 
     private func start(_ settings: ServiceFlags) async throws {
-        MachineFirewall.tellPorts(settings)
+        MachineFirewall.printPortCommand(settings)
         let isStarted = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
         let port = settings["--secure-port"] ?? "6443"
         let access = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()

@@ -1,5 +1,5 @@
-// `tern member recover`: makes a new cluster of one remaining member when the majority is lost permanently. It prints
-// which writes can be lost, and changes nothing without `--accept-data-loss`.
+// `tern member recover`: makes a new cluster from one remaining member when the majority is lost permanently. It
+// prints which writes can be lost, and changes nothing without `--accept-data-loss`.
 import API
 import ArgumentParser
 import Glibc
@@ -13,7 +13,7 @@ extension MemberCommand {
     struct Recover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "recover",
-            abstract: "Make a new cluster of one stopped member, when the majority is permanently lost.",
+            abstract: "Make a new cluster from one stopped member, when the majority is permanently lost.",
             discussion: """
                 Everything in this member's data is kept. Writes that this member had not received are lost. The new \
                 cluster has another ID and refuses members of the old one: empty their data and add them again, a \
@@ -21,9 +21,9 @@ extension MemberCommand {
                 reach it would serve clients as a second cluster, so stop them and keep them stopped. The command \
                 refuses to run while one of their addresses answers. The old data stays beside the new.
                 """)
-        @Option(help: "The data directory; of a master: its folder 'store'.") var dataDir: String
+        @Option(help: "The member's data directory. On a master, give the subdirectory 'store'.") var dataDir: String
         @Option(help: "This member's name.") var name = "default"
-        @Option(help: "The token that it is started with; needed only where two members have one name.")
+        @Option(help: "The member's cluster token. Needed only if two members have the same name.")
         var initialClusterToken = "etcd-cluster"
         @Option(help: "How far the new revision is above the old one.") var bumpRevision: Int64 = 1_000_000_000
         @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
@@ -34,7 +34,9 @@ extension MemberCommand {
             let plan = try plan()
             for line in plan.lines { say(line) }
             let running = try await plan.others.answering(withinSeconds: 2)
-            for member in running { say("RUNS:  \(member.name): \(member.host.bracketed):\(member.port) answers") }
+            for member in running {
+                say("STILL RUNNING: \(member.name) answers at \(member.host.bracketed):\(member.port)")
+            }
             guard acceptDataLoss else {
                 throw CommandFailure("nothing was changed: repeat with --accept-data-loss")
             }
@@ -42,11 +44,11 @@ extension MemberCommand {
                 throw CommandFailure(
                     "nothing was changed: stop the members that still run, or repeat with --though-others-answer")
             }
-            let aside = try setAside()
+            let oldDataPath = try setAside()
             try plan.store.write(
                 to: dataDir, members: [plan.me], me: plan.me.id, cluster: UInt64.random(in: 1 ... .max),
                 supersedes: plan.clusters)
-            say("done: revision \(plan.store.revision); the old data is in \(aside)")
+            say("done: revision \(plan.store.revision); the old data is in \(oldDataPath)")
         }
 
         private struct Plan {
@@ -62,35 +64,38 @@ extension MemberCommand {
         private func plan() throws -> Plan {
             let stopped = try StoppedStore(dataDir)
             guard !stopped.isWitness else {
-                throw CommandFailure("\(dataDir) is a witness's: it has no keys; recover a member that has them")
+                throw CommandFailure("\(dataDir) belongs to a witness, which has no keys; recover another member")
             }
-            let machine = stopped.machine
+            let state = stopped.machine
             guard let me = member(of: stopped) else {
-                let names = machine.sortedMembers.map(\.name).joined(separator: ", ")
+                let names = state.sortedMembers.map(\.name).joined(separator: ", ")
                 throw CommandFailure("\(name) is not among the members: \(names)")
             }
             let id = me.id
-            let others = machine.sortedMembers.filter { $0.id != id && stopped.configuration.contains($0.id) }
+            let others = state.sortedMembers.filter { $0.id != id && stopped.configuration.contains($0.id) }
+            // The content of the new cluster's store. It is written only after the operator has accepted the plan.
             let store = try stopped.begin(after: bumpRevision)
-            let last = machine.counters.applied
+            let last = state.counters.applied
             var lines = [
-                "kept:  \(machine.view.keyCount) keys up to revision \(machine.revision)",
-                "last:  entry \(last.index) of term \(last.term); of several members recover the one whose last entry "
-                    + "has the highest term, and of those the highest entry",
-                "lost:  whatever others acknowledged and this member never received",
-                "new:   one voter, \(me.name); revision \(store.revision); watchers read anew",
-                "shut out: \(others.isEmpty ? "nobody" : others.map(\.name).sorted().joined(separator: ", "))"
+                "kept:  \(state.view.keyCount) keys up to revision \(state.revision)",
+                "last:  entry \(last.index) of term \(last.term); if several members still have data, recover the one "
+                    + "with the highest term here, and among equal terms the one with the highest entry",
+                "lost:  all writes that other members acknowledged and this member never received",
+                "new:   one voter, \(me.name); revision \(store.revision); watching clients must list again",
+                "removed members: \(others.isEmpty ? "none" : others.map(\.name).sorted().joined(separator: ", "))"
             ]
             if !others.isEmpty {
                 lines.append(
-                    "yours: stop them and never start them with their data again: one that reaches \(me.name) ends by "
-                        + "itself, but a majority of them that does not reach it serves clients beside it")
+                    "to do: stop the removed members and never start them with their old data. A removed member exits "
+                        + "when it reaches \(me.name), but a majority of them that cannot reach \(me.name) would "
+                        + "serve clients as a second cluster")
             }
             if stopped.uncommitted > 0 {
                 lines.append("note:  \(stopped.uncommitted) entries were not known to be committed; they are kept")
             }
             if stopped.isDamaged {
-                lines.append("note:  this member's log is damaged and lacks its last entries. Another may have them")
+                lines.append(
+                    "note:  this member's log is damaged and lacks its last entries. Another member may have them")
             }
             return Plan(store: store, me: me, others: others, clusters: stopped.clusters, lines: lines)
         }
@@ -109,12 +114,12 @@ extension MemberCommand {
             var name = dataDir[...]
             while name.hasSuffix("/") { name.removeLast() }
             for number in 1..<1000 {
-                let aside = "\(name).before-recovery-\(number)"
-                if Files.exists(aside) { continue }
-                guard rename(dataDir, aside) == 0 else {
+                let oldDataPath = "\(name).before-recovery-\(number)"
+                if Files.exists(oldDataPath) { continue }
+                guard rename(dataDir, oldDataPath) == 0 else {
                     throw CommandFailure("\(dataDir): \(String(cString: strerror(errno)))")
                 }
-                return aside
+                return oldDataPath
             }
             throw CommandFailure("\(dataDir): too many recoveries")
         }

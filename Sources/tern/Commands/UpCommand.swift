@@ -27,7 +27,7 @@ struct UpCommand: AsyncParsableCommand {
     var workerOptions: String?
 
     /// The IP families from `--ip-families`, or else from the variable `TERN_IP_FAMILIES`; nil if neither is set.
-    private func wishedAddresses() throws -> ClusterAddresses? {
+    private func requestedAddresses() throws -> ClusterAddresses? {
         let variable = getenv("TERN_IP_FAMILIES").map { String(cString: $0) }
         guard let text = ipFamilies ?? variable, !text.isEmpty else { return nil }
         guard let addresses = ClusterAddresses(text) else {
@@ -42,7 +42,7 @@ struct UpCommand: AsyncParsableCommand {
         var cluster = Cluster(layout: try Layout.toStart())
         let lock = try cluster.lock()
         defer { close(lock) }
-        if let wish = try wishedAddresses() { cluster = try cluster.with(wish) }
+        if let requested = try requestedAddresses() { cluster = try cluster.with(requested) }
         let layout = cluster.layout
         if let masterWorkers { try cluster.setMasterWorkers(masterWorkers) }
         if let workerOptions {

@@ -175,7 +175,7 @@ struct WorkerCommand: AsyncParsableCommand {
         let running = Task { try await worker.run { ServiceNotice.ready("takes pods") } }
         Task {
             await Signals.wait()
-            ProgramRestart.tellEnd()
+            ProgramRestart.notifyStopping()
             running.cancel()
         }
         if let ownAddress {

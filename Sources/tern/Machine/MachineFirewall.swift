@@ -14,7 +14,7 @@ enum MachineFirewall {
 
     /// Prints the command that opens this service's ports, if ufw or firewalld is active and has no rule for some of
     /// them.
-    static func tellPorts(_ settings: ServiceFlags) {
+    static func printPortCommand(_ settings: ServiceFlags) {
         guard let (program, rules) = active() else { return }
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
         guard !unnamed.ports.isEmpty else { return }

@@ -77,7 +77,7 @@ struct MasterMove {
 
     /// Prints how to update the workers if this is the only master. Otherwise they learn the address from the other
     /// masters.
-    func tellWorkers(_ server: String) {
+    func printWorkerUpdate(_ server: String) {
         if others.isEmpty { say(Self.hint(server)) }
     }
 

@@ -14,7 +14,7 @@ enum ProgramRestart {
     }
 
     /// Tells the service manager that the process ends, unless the program starts again.
-    static func tellEnd() {
+    static func notifyStopping() {
         if !isAsked.load(ordering: .sequentiallyConsistent) { ServiceNotice.stopping() }
     }
 

@@ -8,7 +8,7 @@ import Testing
         let pods = (0..<2).map { pod("p\($0)", memory: "100Mi", status: readyStatus("10.0.0.1")) }
         let target = ScaleTarget(
             resource: .deployments, name: "web", replicas: 2, running: running, selector: "app=web")
-        return MetricJudge(target, pods: pods, behavior: nil, now: epoch)
+        return MetricEvaluator(target, pods: pods, behavior: nil, now: epoch)
             .outcome(try #require(MetricSource(entry)), .success(measured))
     }
 
@@ -77,7 +77,7 @@ import Testing
         let entry: JSON = [
             "type": "Resource", "resource": ["name": "cpu", "target": ["type": "Utilization", "averageUtilization": 50]]
         ]
-        let outcome = MetricJudge(target, pods: [], behavior: nil, now: epoch)
+        let outcome = MetricEvaluator(target, pods: [], behavior: nil, now: epoch)
             .outcome(try #require(MetricSource(entry)), .failure(ReplicaCalculator.Failure(message: "no answer")))
         #expect(outcome.status == ["type": ""] && outcome.reason == "FailedGetResourceMetric")
         let failure = #expect(throws: ReplicaCalculator.Failure.self) { try outcome.proposal.get() }

@@ -16,7 +16,7 @@ final class KubeletProcess: @unchecked Sendable {
     private var pods: NodePods
     private var tasks: [Task<Void, Never>] = []
     private var isAlive = true
-    private var lookedAt: Nanoseconds?
+    private var polledAt: Nanoseconds?
     private var wakeAt = Nanoseconds.max
 
     init(_ worker: Worker, _ world: World) {
@@ -40,7 +40,7 @@ final class KubeletProcess: @unchecked Sendable {
         (facts.milliCPU, facts.memoryBytes, facts.bootID) = (Worker.milliCPU, 1 << 33, "\(worker.name)-\(boot)")
         let agent = NodeAgent(
             configuration: configuration, facts: facts, client: client, runtime: HealthyRuntime(),
-            groups: RuntimeGroups(nil, runtime: HealthyRuntime()), lookedAt: { self.lookedAt }, pressures: { [] },
+            groups: RuntimeGroups(nil, runtime: HealthyRuntime()), polledAt: { self.polledAt }, pressures: { [] },
             devices: { [:] }, volumesInUse: { self.volumesInUse }, isShuttingDown: { false },
             events: EventRecorder(component: "kubelet", host: worker.name) { Clock.now() / 1_000_000 }, logger: logger,
             onNode: { _ in }, onPodCIDRs: { _ in })
@@ -62,9 +62,9 @@ final class KubeletProcess: @unchecked Sendable {
 
     // MARK: the loop
 
-    private func take(_ news: PodNews) {
+    private func take(_ podUpdate: PodUpdate) {
         step { pods, now in
-            switch news {
+            switch podUpdate {
             case .all(let all): pods.sync(all, now: now)
             case .changed(let pod): pods.upsert(pod, now: now)
             case .gone(let uid): pods.remove(uid: uid)
@@ -78,7 +78,7 @@ final class KubeletProcess: @unchecked Sendable {
         while isAlive {
             let (epochs, seen) = (pods.epochs, runtime.seen)
             await pause(1...30)
-            lookedAt = Clock.steady()
+            polledAt = Clock.steady()
             step { $0.observe(seen, epochs: epochs, now: $1) }
             await pause(1000)
         }

@@ -54,21 +54,21 @@ package struct StaticPoolProvider: CloudProvider {
         let key = "\(service.namespace)/\(service.name)"
         let others = Set(taken.filter { $0.key != key }.values.flatMap { $0 })
         let text = service["spec", "loadBalancerIP"]?.string ?? ""
-        let wished = IPAddress(text)?.description ?? text
+        let requested = IPAddress(text)?.description ?? text
         let families = (service["spec", "ipFamilies"]?.elements ?? []).compactMap {
             IPFamily(rawValue: $0.string ?? "")
         }
         let served = (families.isEmpty ? [.v4] : families).filter { pool[$0]?.isEmpty == false }
-        if !wished.isEmpty {
-            guard let family = IPAddress(wished)?.family, pool[family]?.contains(wished) == true else {
-                throw CloudError("address \(wished) is not in the pool")
+        if !requested.isEmpty {
+            guard let family = IPAddress(requested)?.family, pool[family]?.contains(requested) == true else {
+                throw CloudError("address \(requested) is not in the pool")
             }
             guard served.contains(family) else { throw CloudError("the Service has no \(family.rawValue) address") }
         }
         guard !served.isEmpty else { throw CloudError("no free address in the pool") }
         var addresses: [String] = []
         for family in served {
-            addresses.append(try choose(family, wished: wished, kept: taken[key] ?? [], others))
+            addresses.append(try choose(family, requested: requested, kept: taken[key] ?? [], others))
         }
         return addresses
     }
@@ -76,12 +76,12 @@ package struct StaticPoolProvider: CloudProvider {
     /// Chooses the Service's address in one family: its `loadBalancerIP`, else its current address, else the first free
     /// address.
     private func choose(
-        _ family: IPFamily, wished: String, kept: [String], _ others: Set<String>
+        _ family: IPFamily, requested: String, kept: [String], _ others: Set<String>
     ) throws(CloudError) -> String {
         let pool = pool[family] ?? []
-        if IPAddress(wished)?.family == family {
-            guard !others.contains(wished) else { throw CloudError("address \(wished) is taken") }
-            return wished
+        if IPAddress(requested)?.family == family {
+            guard !others.contains(requested) else { throw CloudError("address \(requested) is taken") }
+            return requested
         }
         if let old = kept.first(where: { pool.contains($0) && !others.contains($0) }) { return old }
         guard let free = pool.first(where: { !others.contains($0) }) else {

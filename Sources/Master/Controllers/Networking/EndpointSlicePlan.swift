@@ -97,11 +97,11 @@ package enum EndpointSlicePlan {
 
     /// Returns the topology hints of a ready endpoint, or nil if the Service's `trafficDistribution` asks for none.
     private static func hints(_ service: JSON, zone: String?, node: String) -> JSON? {
-        let wish = service["spec", "trafficDistribution"]?.string ?? ""
-        guard ["PreferClose", "PreferSameZone", "PreferSameNode"].contains(wish) else { return nil }
+        let distribution = service["spec", "trafficDistribution"]?.string ?? ""
+        guard ["PreferClose", "PreferSameZone", "PreferSameNode"].contains(distribution) else { return nil }
         var hints: JSON = [:]
         if let zone { hints["forZones"] = [["name": .string(zone)]] }
-        if wish == "PreferSameNode" && !node.isEmpty { hints["forNodes"] = [["name": .string(node)]] }
+        if distribution == "PreferSameNode" && !node.isEmpty { hints["forNodes"] = [["name": .string(node)]] }
         return hints == [:] ? nil : hints
     }
 

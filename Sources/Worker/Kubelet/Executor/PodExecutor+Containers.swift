@@ -72,7 +72,7 @@ extension PodExecutor {
             podDirectory: volumes.podDirectory(context.spec.uid),
             canRecurse: try await canRecurse(spec.json, context.pod))
         // Use a separate thread, because a host volume may be on an unresponsive network file system.
-        var mounts = try await PatientThread.run("mount", "the volumes of \(spec.name)") {
+        var mounts = try await TimedFileOperation.run("mount", "the volumes of \(spec.name)") {
             try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
         }
         try addOwnMounts(spec, attempt, context, &mounts)
@@ -123,7 +123,7 @@ extension PodExecutor {
             guard let volume = ready[file.volume], !volume.path.isEmpty else {
                 throw ConfigurationError("cannot find the volume \"\(file.volume)\" referenced by FileKeyRef")
             }
-            texts[file] = try await PatientThread.run("read", file.path) {
+            texts[file] = try await TimedFileOperation.run("read", file.path) {
                 try VolumeMounts.text(file.path, in: volume.path)
             }
         }
@@ -132,8 +132,8 @@ extension PodExecutor {
 
     /// Whether the runtime supports recursive read-only mounts. Returns false without asking if the container has none.
     private func canRecurse(_ container: JSON, _ pod: JSON) async throws -> Bool {
-        let wishes = (container["volumeMounts"]?.elements ?? []).compactMap { $0["recursiveReadOnly"]?.string }
-        guard wishes.contains(where: { $0 != "Disabled" }) else { return false }
+        let modes = (container["volumeMounts"]?.elements ?? []).compactMap { $0["recursiveReadOnly"]?.string }
+        guard modes.contains(where: { $0 != "Disabled" }) else { return false }
         return try await runtime.abilities().of(try await handler(of: pod)).mountsReadOnlyRecursively
     }
 
@@ -290,7 +290,7 @@ extension PodExecutor {
             try Files.makeDirectory(configuration.containerLogsDirectory)
             try Files.link("\(sandbox.logDirectory)/\(config.logPath)", at: logLink(id, config.name, context))
         } catch {
-            logger.warning("no link to a container's log", metadata: ["error": "\(error)"])
+            logger.warning("failed to create the link to a container's log", metadata: ["error": "\(error)"])
         }
     }
 
@@ -347,7 +347,7 @@ extension PodExecutor {
         } catch  where error.isNotFound {
             return
         } catch {
-            logger.warning("a container does not stop", metadata: ["id": "\(id)", "error": "\(error)"])
+            logger.warning("failed to stop a container", metadata: ["id": "\(id)", "error": "\(error)"])
         }
     }
 

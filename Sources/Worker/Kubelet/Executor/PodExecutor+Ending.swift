@@ -23,7 +23,7 @@ extension PodExecutor {
         do throws(RuntimeError) {
             try await runtime.removeSandbox(id)
         } catch  where !error.isNotFound {
-            logger.info("a dead sandbox stays", metadata: ["id": "\(id)", "error": "\(error)"])
+            logger.info("failed to remove a dead sandbox", metadata: ["id": "\(id)", "error": "\(error)"])
             return .recordStays(id: id)
         } catch {
             return .sandboxRemoved(id: id)
@@ -38,7 +38,7 @@ extension PodExecutor {
             removeLog(of: try await runtime.containerStatus(id), context)
             try await runtime.removeContainer(id)
         } catch  where !error.isNotFound {
-            logger.info("a dead container stays", metadata: ["id": "\(id)", "error": "\(error)"])
+            logger.info("failed to remove a dead container", metadata: ["id": "\(id)", "error": "\(error)"])
             return .recordStays(id: id)
         } catch {
             return .containerRemoved(name: name, id: id)
@@ -60,7 +60,8 @@ extension PodExecutor {
             try Files.remove(
                 messages.path(podUID: context.spec.uid, container: status.name, attempt: status.attempt))
         } catch {
-            logger.warning("a dead container's log stays", metadata: ["id": "\(status.id)", "error": "\(error)"])
+            logger.warning(
+                "failed to remove a dead container's log", metadata: ["id": "\(status.id)", "error": "\(error)"])
         }
     }
 
@@ -82,7 +83,7 @@ extension PodExecutor {
             try removeLogs(context)
         } catch {
             logger.warning(
-                "a pod is not cleaned up yet", metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+                "failed to clean up a pod", metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
             return .cleanFailed(message: "\(error)")
         }
         forget(uid)
@@ -99,7 +100,8 @@ extension PodExecutor {
             return .cleaned
         } catch {
             logger.info(
-                "records of a dead pod stay", metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+                "failed to remove the records of a dead pod",
+                metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
             return .cleanedPartly(message: "\(error)")
         }
     }

@@ -53,7 +53,8 @@ extension PodExecutor {
             let top = PodGroups(root: configuration.cgroupRoot, driver: driver).top
             guard cgroups.exists(top) else { continue }
             do { try await cgroups.wait(top) { try $0.removeIfUnused(top) } } catch {
-                logger.info("an earlier driver's control groups stay", metadata: ["error": "\(error)"])
+                logger.info(
+                    "failed to remove the cgroups of the previous cgroup driver", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -70,7 +71,7 @@ extension PodExecutor {
             }
             for problem in problems { logger.debug("a class's cgroup", metadata: ["error": "\(problem)"]) }
         } catch {
-            logger.warning("the classes of pods do not share the CPU", metadata: ["error": "\(error)"])
+            logger.warning("failed to set the CPU shares of the QoS classes", metadata: ["error": "\(error)"])
         }
     }
 

@@ -150,7 +150,7 @@ package final class PodExecutor: Sendable {
             let real = stub.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : stub
             node.hostDNS = real.servers.isEmpty ? stub : real
         } catch {
-            logger.warning("no resolver configuration of the host", metadata: ["error": "\(error)"])
+            logger.warning("failed to read the host's resolver configuration", metadata: ["error": "\(error)"])
         }
         return node
     }
@@ -246,7 +246,7 @@ package final class PodExecutor: Sendable {
             note(node: node)
             return PodAdmission.placement(context.pod, node)
         } catch {
-            logger.info("the Node is not read", metadata: ["error": "\(error)"])
+            logger.info("failed to read the Node", metadata: ["error": "\(error)"])
             return refusal
         }
     }
@@ -255,10 +255,10 @@ package final class PodExecutor: Sendable {
         if let refusal = await placementRefusal(context) { return .refused(refusal) }
         do {
             // Write on a separate thread, because syncing the file blocks.
-            try await PatientThread.run("note", context.spec.fullName) { [records] in
+            try await TimedFileOperation.run("note", context.spec.fullName) { [records] in
                 try records.write(context.spec.uid, PodAllocation(context.pod))
             }
-            do { try await topology.give(context.spec, isNew: context.sandbox == nil) } catch let error
+            do { try await topology.assign(context.spec, isNew: context.sandbox == nil) } catch let error
                 as PodRefusalError
             {
                 return .refused(error.refusal)
@@ -295,7 +295,7 @@ package final class PodExecutor: Sendable {
     private func refresh(_ context: PodContext) async -> PodOutcome {
         for problem in await volumes.refresh(context.pod, facts(context)) {
             logger.warning(
-                "a volume is not up to date",
+                "failed to update a volume",
                 metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem.message)"])
         }
         return .refreshed
@@ -315,7 +315,7 @@ package final class PodExecutor: Sendable {
             // Fail if no ID range is available, because a pod with `hostUsers: false` must never run without a user
             // namespace.
             if context.pod["spec", "hostUsers"]?.bool == false {
-                config.security.namespaces.users = try users.give(
+                config.security.namespaces.users = try users.assign(
                     context.spec.uid, handler: handler, try await runtime.abilities())
             }
             try makeLogFolder(config.logDirectory)

@@ -15,7 +15,7 @@ package final class UserNamespaces: Sendable {
         var ranges: UserRanges
         /// Pods whose recorded range is unreadable. Until they are gone no range is allocated, because it could be one
         /// of theirs.
-        var unclear: Set<String> = []
+        var unreadable: Set<String> = []
     }
 
     private let podsDirectory: String
@@ -32,16 +32,17 @@ package final class UserNamespaces: Sendable {
 
     /// Allocates an ID range for the pod and saves it to disk. Throws if the runtime handler does not support user
     /// namespaces.
-    package func give(_ uid: String, handler: String, _ abilities: RuntimeAbilities) throws -> UserRange {
+    package func assign(_ uid: String, handler: String, _ abilities: RuntimeAbilities) throws -> UserRange {
         guard abilities.of(handler).hasUserNamespaces else {
             let part = handler.isEmpty ? "runtime" : "RuntimeClass handler \"\(handler)\""
             throw ConfigurationError("can't set `spec.hostUsers: false`, \(part) does not support user namespaces")
         }
         let range = try state.withLock { state throws(ConfigurationError) in
-            if let pod = state.unclear.sorted().first {
-                throw ConfigurationError("the user namespace of pod \(pod) is not known: its ids could be given twice")
+            if let pod = state.unreadable.sorted().first {
+                throw ConfigurationError(
+                    "cannot assign user IDs while the range of pod \(pod) is unreadable: they could overlap")
             }
-            guard let range = state.ranges.give(uid) else {
+            guard let range = state.ranges.assign(uid) else {
                 throw ConfigurationError("could not find an empty slot to allocate a user namespace")
             }
             return range
@@ -60,7 +61,7 @@ package final class UserNamespaces: Sendable {
     package func release(_ uid: String) {
         state.withLock { state in
             state.ranges.release(uid)
-            state.unclear.remove(uid)
+            state.unreadable.remove(uid)
         }
     }
 
@@ -71,12 +72,12 @@ package final class UserNamespaces: Sendable {
                 let tree = try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax))
                 guard let first = tree["uidMappings"]?[0]?["hostId"]?.int.flatMap({ UInt32(exactly: $0) }),
                     state.withLock({ $0.ranges.restore(UserRange(first: first), of: uid) })
-                else { throw ConfigurationError("no range of ours: \(tree.text)") }
+                else { throw ConfigurationError("the recorded ID range is invalid or not available: \(tree.text)") }
             } catch {
                 logger.error(
-                    "a pod's user namespace is not known: no other pod gets one until it is gone",
+                    "failed to read a pod's user ID range; no new user namespace is created until that pod is deleted",
                     metadata: ["uid": "\(uid)", "error": "\(error)"])
-                _ = state.withLock { $0.unclear.insert(uid) }
+                _ = state.withLock { $0.unreadable.insert(uid) }
             }
         }
     }

@@ -33,7 +33,7 @@ package final class ExclusiveCPUs: Sendable {
     }
 
     /// Loads the assignments that the previous kubelet process saved. That process may have exited before it updated
-    /// all containers, so the next call of `give` updates them again.
+    /// all containers, so the next call of `assign` updates them again.
     package func restore() throws {
         guard Files.exists(path) else { return }
         let state = try JSON.parse(try Files.read(path, limit: Self.bytesMax))
@@ -43,7 +43,9 @@ package final class ExclusiveCPUs: Sendable {
                     entry.value.string.flatMap { CPUSet($0) }.map { (entry.key, $0) }
                 }, uniquingKeysWith: { $1 })
             if ledger.withLock({ !$0.restore(pod.key, grants) }) {
-                logger.warning("a pod's processors are not there any more", metadata: ["uid": "\(pod.key)"])
+                logger.warning(
+                    "failed to restore a pod's exclusive CPUs: they are missing or in use",
+                    metadata: ["uid": "\(pod.key)"])
             }
         }
     }
@@ -53,9 +55,9 @@ package final class ExclusiveCPUs: Sendable {
     /// Assigns exclusive CPUs to a pod before it starts, and moves all other containers off them. Throws `CPUShortage`
     /// if the pod must be rejected. After any other error, such as an unresponsive runtime, the assignment stays, and
     /// the next call saves and applies it.
-    package func give(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
+    package func assign(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
         try await turns.pass(path) { [self] in
-            try ledger.withLock { ledger throws(CPUShortage) in try ledger.give(spec, near: nodes) }
+            try ledger.withLock { ledger throws(CPUShortage) in try ledger.assign(spec, near: nodes) }
             if current.grants != settled.withLock({ $0 }) { try await settle() }
         }
     }
@@ -63,23 +65,23 @@ package final class ExclusiveCPUs: Sendable {
     package func hasOwn(_ uid: String) -> Bool { ledger.withLock { $0.grants[uid] != nil } }
 
     /// Frees the CPUs of all pods whose UIDs are not in `pods`.
-    package func keep(_ pods: Set<String>) {
+    package func releaseAll(except pods: Set<String>) {
         let isFreed = ledger.withLock { ledger in
             let before = ledger.grants.count
-            ledger.keep(pods)
+            ledger.releaseAll(except: pods)
             return ledger.grants.count < before
         }
         guard isFreed else { return }
         Task {
             do { try await turns.pass(path) { [self] in try await settle() } } catch {
-                logger.warning("free processors are not shared yet", metadata: ["error": "\(error)"])
+                logger.warning("failed to return freed CPUs to the shared pool", metadata: ["error": "\(error)"])
             }
         }
     }
 
     /// Sets the cpuset of a container that is about to be created.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
-        let (own, shared) = ledger.withLock { ($0.of(uid, container), $0.shared) }
+        let (own, shared) = ledger.withLock { ($0.assignedCPUs(of: uid, container), $0.shared) }
         resources.processors = (own ?? shared).text
         // Remove the CPU quota, which would throttle a container that fully uses its exclusive CPUs.
         if own != nil { resources.cpuQuota = 0 }
@@ -108,7 +110,7 @@ package final class ExclusiveCPUs: Sendable {
             do throws(RuntimeError) { try await runtime.updateResources(container.id, resources) } catch {
                 // Only log the error, because the container may have exited meanwhile.
                 logger.info(
-                    "a container keeps its processors", metadata: ["id": "\(container.id)", "error": "\(error)"])
+                    "failed to update a container's CPU set", metadata: ["id": "\(container.id)", "error": "\(error)"])
             }
         }
         settled.withLock { $0 = grants }

@@ -28,16 +28,18 @@ package final class MemoryKeeper: Sendable {
         for pod in json["entries"]?.object?.members ?? [] {
             let grants = (pod.value.object?.members ?? []).compactMap { MemoryGrant($0.key, blocks: $0.value.elements) }
             if state.withLock({ !$0.restore(pod.key, grants) }) {
-                logger.warning("a pod's memory is not there any more", metadata: ["uid": "\(pod.key)"])
+                logger.warning(
+                    "failed to restore a pod's memory assignment: the memory is not available",
+                    metadata: ["uid": "\(pod.key)"])
             }
         }
     }
 
     /// Assigns memory to the pod's containers. Existing assignments are left unchanged.
-    package func give(_ spec: PodSpec, near hints: [String: TopologyHint]) throws {
+    package func assign(_ spec: PodSpec, near hints: [String: TopologyHint]) throws {
         try state.withLock { ledger in
             var next = ledger
-            for container in spec.takers { try next.give(container, of: spec, near: hints[container.name]) }
+            for container in spec.allocationOrder { try next.assign(container, of: spec, near: hints[container.name]) }
             guard next.grants != ledger.grants else { return }
             // Save to disk first, or the memory could be assigned twice after a restart.
             try write(next)
@@ -46,20 +48,20 @@ package final class MemoryKeeper: Sendable {
     }
 
     /// Frees the memory of all pods whose UIDs are not in `pods`.
-    package func keep(_ pods: Set<String>) {
+    package func releaseAll(except pods: Set<String>) {
         state.withLock { ledger in
             let before = ledger.grants.count
-            ledger.keep(pods)
+            ledger.releaseAll(except: pods)
             guard ledger.grants.count < before else { return }
             do throws(FileError) { try write(ledger) } catch {
-                logger.warning("free memory is not noted", metadata: ["error": "\(error)"])
+                logger.warning("failed to write the memory manager's state file", metadata: ["error": "\(error)"])
             }
         }
     }
 
     /// Pins a container that is about to be created to its NUMA nodes.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
-        if let nodes = state.withLock({ $0.of(uid, container) }) { resources.memoryNodes = nodes.text }
+        if let nodes = state.withLock({ $0.pinnedNodes(of: uid, container) }) { resources.memoryNodes = nodes.text }
     }
 
     private func write(_ ledger: MemoryLedger) throws(FileError) {

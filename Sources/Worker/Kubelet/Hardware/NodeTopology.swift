@@ -31,9 +31,9 @@ package final class NodeTopology: Sendable {
     }
 
     /// Frees the CPUs and memory of all pods whose UIDs are not in `pods`.
-    package func keep(_ pods: Set<String>) {
-        cpus?.keep(pods)
-        memory?.keep(pods)
+    package func releaseAll(except pods: Set<String>) {
+        cpus?.releaseAll(except: pods)
+        memory?.releaseAll(except: pods)
     }
 
     /// Sets the CPUs and NUMA nodes of a container that is about to be created.
@@ -45,23 +45,23 @@ package final class NodeTopology: Sendable {
     /// Assigns CPUs, memory and devices to the pod's containers; existing assignments stay. Throws `PodRefusalError` if
     /// the pod cannot run here, and other errors if a retry may succeed. The topology policy never rejects a pod that
     /// already runs.
-    package func give(_ spec: PodSpec, isNew: Bool = true) async throws {
-        guard let policy else { return try await give(spec, near: [:]) }
+    package func assign(_ spec: PodSpec, isNew: Bool = true) async throws {
+        guard let policy else { return try await assign(spec, near: [:]) }
         try await turns.pass("pods") { [self] in
             var alignment = PodAlignment(
                 policy: policy, scope: scope, cpus: cpus?.current, memory: memory?.ledger, devices: devices.ledger,
                 nodes: nodes)
             let known = alignment.known(spec) ?? (isNew ? nil : [:])
-            try await give(spec, near: try known ?? alignment.hints(for: spec).get())
+            try await assign(spec, near: try known ?? alignment.hints(for: spec).get())
         }
     }
 
-    private func give(_ spec: PodSpec, near hints: [String: TopologyHint]) async throws {
+    private func assign(_ spec: PodSpec, near hints: [String: TopologyHint]) async throws {
         let masks = hints.compactMapValues(\.nodes)
         do {
-            try await cpus?.give(spec, near: masks)
-            try memory?.give(spec, near: hints)
-            try await devices.give(spec, near: masks)
+            try await cpus?.assign(spec, near: masks)
+            try memory?.assign(spec, near: hints)
+            try await devices.assign(spec, near: masks)
         } catch let error as CPUShortage {
             throw PodRefusalError(PodRefusal(reason: Self.reason, message: error.message))
         } catch let error as MemoryShortage {

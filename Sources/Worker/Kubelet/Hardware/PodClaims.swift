@@ -44,7 +44,7 @@ package final class PodClaims: Sendable {
                 let record = try ClaimRecord(note: path)
                 state.withLock { $0.records[record.uid] = record }
             } catch {
-                logger.error("a note about a claim is not read", metadata: ["path": "\(path)", "error": "\(error)"])
+                logger.error("failed to read the record of a claim", metadata: ["path": "\(path)", "error": "\(error)"])
             }
         }
     }
@@ -177,7 +177,7 @@ package final class PodClaims: Sendable {
     package var areUsed: Bool { state.withLock { !$0.records.isEmpty } }
 
     /// Starts releasing, in the background, the claims of all pods whose UIDs are not in `pods`.
-    package func keep(_ pods: Set<String>) {
+    package func releaseAll(except pods: Set<String>) {
         let now = Clock.steady()
         state.withLock { state in
             for (uid, record) in state.records where !record.pods.isSubset(of: pods) {

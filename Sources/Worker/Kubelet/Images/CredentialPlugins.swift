@@ -41,7 +41,7 @@ package final class CredentialPlugins: Sendable {
         for plugin in plugins where plugin.patterns.contains(where: { RegistryKeyring.matches($0, image) }) {
             do { found.append(try await ask(plugin, image)) } catch {
                 logger.warning(
-                    "a credential plugin gives no answer",
+                    "failed to get credentials from a plugin",
                     metadata: ["plugin": "\(plugin.name)", "image": "\(image)", "error": "\(error)"])
             }
         }

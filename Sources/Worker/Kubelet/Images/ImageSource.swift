@@ -15,11 +15,15 @@ package struct ImageError: Error, Sendable, Equatable {
 }
 
 package final class ImageSource: Sendable {
-    /// Records an event: isWarning, reason, message.
-    package typealias Tell = @Sendable (Bool, String, String) -> Void
+    /// Records an event about the pod.
+    package typealias RecordEvent = @Sendable (_ isWarning: Bool, _ reason: String, _ message: String) -> Void
+
+    /// The two types of events, as values for `isWarning`.
+    private static let warning = true
+    private static let normal = false
 
     private static let nodeConfigurationBytesMax = 1 << 20
-    private static let leavingPause: Duration = .milliseconds(50)
+    private static let removalPollInterval: Duration = .milliseconds(50)
     /// The runtime errors that have their own waiting reason, with Kubernetes' message for each.
     private static let causes = [
         ("RegistryUnavailable", "the registry is unavailable"),
@@ -52,56 +56,57 @@ package final class ImageSource: Sendable {
     }
 
     /// Returns a container's image, pulling it if necessary. The image is protected from garbage collection until
-    /// `release` is called for `user`. `earlier` returns the image reference of the container's last attempt.
+    /// `release` is called for `holder`, a key that identifies the container. `earlier` returns the image reference of
+    /// the container's last attempt.
     package func ensure(
-        _ container: JSON, _ pod: JSON, for user: String, sandbox: SandboxConfig,
-        earlier: @Sendable () async -> String? = { nil }, tell: Tell
+        _ container: JSON, _ pod: JSON, for holder: String, sandbox: SandboxConfig,
+        earlier: @Sendable () async -> String? = { nil }, recordEvent: RecordEvent
     ) async throws(ImageError) -> Image {
         let name = container["image"]?.string ?? ""
         guard ImageName.isValid(name) else {
             let message =
                 "Failed to apply default image tag \"\(name)\": couldn't parse image name \"\(name)\": "
                 + "invalid reference format"
-            tell(true, "InspectFailed", message)
+            recordEvent(Self.warning, "InspectFailed", message)
             throw ImageError(reason: "InvalidImageName", message: message)
         }
-        try await take(name, for: user)
+        try await protect(name, for: holder)
         let policy = container["imagePullPolicy"]?.string ?? (ImageName.isLatest(name) ? "Always" : "IfNotPresent")
-        if policy != "Always", let present = try await inspect(name, tell),
+        if policy != "Always", let present = try await inspect(name, recordEvent),
             await isAllowed(present, name, pod, earlier)
         {
-            tell(
-                false, "Pulled",
+            recordEvent(
+                Self.normal, "Pulled",
                 "Container image \"\(name)\" already present on machine and can be accessed by the pod")
             return present
         }
         if policy == "Never" {
             let message = "Container image \"\(name)\" is not present with pull policy of Never"
-            tell(true, "ErrImageNeverPull", message)
+            recordEvent(Self.warning, "ErrImageNeverPull", message)
             throw ImageError(reason: "ErrImageNeverPull", message: message)
         }
-        return try await pull(name, pod, sandbox, tell)
+        return try await pull(name, pod, sandbox, recordEvent)
     }
 
     /// Protects the image from garbage collection, first waiting for a removal in progress to finish.
-    private func take(_ name: String, for user: String) async throws(ImageError) {
+    private func protect(_ name: String, for holder: String) async throws(ImageError) {
         let reference = ImageName.reference(name)
-        while !uses.withLock({ $0.take(reference, for: user) }) {
-            do { try await Task.sleep(for: Self.leavingPause) } catch {
+        while !uses.withLock({ $0.protect(reference, for: holder) }) {
+            do { try await Task.sleep(for: Self.removalPollInterval) } catch {
                 throw ImageError(reason: "ErrImagePull", message: "pull cancelled")
             }
         }
     }
 
-    /// Ends the protection of the images of `user`, once its container has been created or its start has failed.
-    package func release(_ user: String) { uses.withLock { $0.release(user) } }
+    /// Ends the protection of the images of `holder`, once its container has been created or its start has failed.
+    package func release(_ holder: String) { uses.withLock { $0.release(holder) } }
 
-    private func inspect(_ name: String, _ tell: Tell) async throws(ImageError) -> Image? {
+    private func inspect(_ name: String, _ recordEvent: RecordEvent) async throws(ImageError) -> Image? {
         do throws(RuntimeError) {
             return try await runtime.image(name)
         } catch {
             let message = "Failed to inspect image \"\(name)\": \(error.rpcDescription)"
-            tell(true, "InspectFailed", message)
+            recordEvent(Self.warning, "InspectFailed", message)
             throw ImageError(reason: "ImageInspectError", message: message)
         }
     }
@@ -109,9 +114,9 @@ package final class ImageSource: Sendable {
     // MARK: pulls
 
     private func pull(
-        _ name: String, _ pod: JSON, _ sandbox: SandboxConfig, _ tell: Tell
+        _ name: String, _ pod: JSON, _ sandbox: SandboxConfig, _ recordEvent: RecordEvent
     ) async throws(ImageError) -> Image {
-        tell(false, "Pulling", "Pulling image \"\(name)\"")
+        recordEvent(Self.normal, "Pulling", "Pulling image \"\(name)\"")
         let began = Clock.steady()
         let outcome = await pulls.pull(name, await keyring(pod, name).logins(for: name), sandbox) { [self] pull in
             await recorded(name, pull)
@@ -120,16 +125,16 @@ package final class ImageSource: Sendable {
         switch outcome {
         case .failure(let error):
             let (reason, message) = Self.describe(error, name)
-            tell(true, "Failed", "Failed to pull image \"\(name)\": \(error.rpcDescription)")
-            tell(true, "Failed", "Error: \(reason)")
+            recordEvent(Self.warning, "Failed", "Failed to pull image \"\(name)\": \(error.rpcDescription)")
+            recordEvent(Self.warning, "Failed", "Error: \(reason)")
             throw ImageError(reason: reason, message: message)
         case .success(let result):
-            guard let image = try await inspect(result.reference, tell) else {
+            guard let image = try await inspect(result.reference, recordEvent) else {
                 throw ImageError(reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull")
             }
             let all = Self.duration(Clock.steady() &- began)
-            tell(
-                false, "Pulled",
+            recordEvent(
+                Self.normal, "Pulled",
                 "Successfully pulled image \"\(name)\" in \(Self.duration(result.took)) (\(all) including waiting). "
                     + "Image size: \(image.sizeBytes) bytes."
             )
@@ -143,7 +148,7 @@ package final class ImageSource: Sendable {
         _ name: String, _ pull: @Sendable () async -> ImagePulls.Outcome
     ) async -> ImagePulls.Outcome {
         let known = await presentImages()
-        let begun = note("an interrupted pull would be forgotten") { records throws(FileError) in
+        let begun = updateRecords(onFailure: "failed to record the start of a pull") { records throws(FileError) in
             try records.begin(name)
         }
         let outcome = await pull()
@@ -153,11 +158,16 @@ package final class ImageSource: Sendable {
                     remember(image.id, name, result.login, isNew: !known.contains(image.id))
                 }
             } catch {
-                logger.warning("a pulled image is not remembered yet", metadata: ["error": "\(error)"])
+                logger.warning(
+                    "failed to inspect a pulled image; its record stays incomplete", metadata: ["error": "\(error)"])
                 return outcome
             }
         }
-        if let begun { note("a finished pull stays noted") { records throws(FileError) in try records.end(begun) } }
+        if let begun {
+            updateRecords(onFailure: "failed to record the end of a pull") { records throws(FileError) in
+                try records.end(begun)
+            }
+        }
         return outcome
     }
 
@@ -200,14 +210,14 @@ package final class ImageSource: Sendable {
                 }
             } catch {
                 // Treat it like a missing Secret. The pull will show whether it was needed.
-                logger.info("a pull secret is not read", metadata: ["secret": "\(name)", "error": "\(error)"])
+                logger.info("failed to read a pull secret", metadata: ["secret": "\(name)", "error": "\(error)"])
             }
         }
         if let path = nodeConfiguration, Files.exists(path) {
             do throws(FileError) {
                 keyring.add(configuration: try Files.read(path, limit: Self.nodeConfigurationBytesMax))
             } catch {
-                logger.warning("the node's registry credentials are not read", metadata: ["error": "\(error)"])
+                logger.warning("failed to read the node's registry credentials", metadata: ["error": "\(error)"])
             }
         }
         for servers in await plugins.servers(for: image) { keyring.add(servers) }
@@ -218,14 +228,14 @@ package final class ImageSource: Sendable {
 // MARK: images on the node
 
 extension ImageSource {
-    /// Changes the records. On failure it logs the error with its consequence, and returns nil.
+    /// Changes the records. On failure it logs `message` with the error, and returns nil.
     @discardableResult
-    private func note<Value: Sendable>(
-        _ consequence: String, _ change: (inout PulledImages) throws(FileError) -> Value
+    private func updateRecords<Value: Sendable>(
+        onFailure message: String, _ change: (inout PulledImages) throws(FileError) -> Value
     ) -> Value? {
         pulled.withLock { records in
             do throws(FileError) { return try change(&records) } catch {
-                logger.warning("\(consequence)", metadata: ["error": "\(error)"])
+                logger.warning("\(message)", metadata: ["error": "\(error)"])
                 return nil
             }
         }
@@ -238,21 +248,26 @@ extension ImageSource {
         _ image: Image, _ name: String, _ pod: JSON, _ earlier: @Sendable () async -> String?
     ) async -> Bool {
         let repository = ImageName.repository(name)
+        // Nil for a preloaded image, which has no record.
         let access: ImageAccess?
         do throws(FileError) {
             access = try pulled.withLock { records throws(FileError) in try records.access(image.id) }
         } catch {
-            logger.warning("who may use an image is not known", metadata: ["image": "\(name)", "error": "\(error)"])
+            logger.warning(
+                "failed to read an image's access record; pods must pull the image again",
+                metadata: ["image": "\(name)", "error": "\(error)"])
+            // An empty record admits no pod.
             access = ImageAccess()
         }
-        guard let access, !access.isOpen(repository) else { return true }
+        guard let access else { return true }
+        if access.isOpen(repository) { return true }
         if let earlier = await earlier(), ([image.id] + image.digests).contains(earlier) { return true }
         return access.admits(repository, await keyring(pod, name).logins(for: name))
     }
 
     /// Records that `login` grants access to the image. A preloaded image gets no record, so it stays open to all pods.
     private func remember(_ id: String, _ name: String, _ login: RegistryLogin?, isNew: Bool) {
-        note("a pulled image is not remembered") { records throws(FileError) in
+        updateRecords(onFailure: "failed to record who may use a pulled image") { records throws(FileError) in
             let known = try records.access(id)
             guard known != nil || isNew else { return }
             var access = known ?? ImageAccess()
@@ -264,15 +279,15 @@ extension ImageSource {
     /// Adopts pulls that a restart of the kubelet interrupted. Their images are open only to pods that can pull them.
     package func restore() async {
         do {
-            for (note, name) in try pulled.withLock({ records throws(FileError) in try records.interrupted() }) {
+            for (marker, name) in try pulled.withLock({ records throws(FileError) in try records.interrupted() }) {
                 let image = try await runtime.image(name)
                 try pulled.withLock { records throws(FileError) in
                     if let image, try records.access(image.id) == nil { try records.add(image.id, ImageAccess()) }
-                    try records.end(note)
+                    try records.end(marker)
                 }
             }
         } catch {
-            logger.warning("interrupted pulls are not taken over", metadata: ["error": "\(error)"])
+            logger.warning("failed to complete the records of interrupted pulls", metadata: ["error": "\(error)"])
         }
     }
 
@@ -283,18 +298,20 @@ extension ImageSource {
     package func collect(
         _ body: (_ remove: (Image) async throws(RuntimeError) -> Bool) async throws(RuntimeError) -> Void
     ) async throws(RuntimeError) {
-        let look = uses.withLock { $0.beginLook() }
-        defer { uses.withLock { $0.endLook(look) } }
-        try await body { image throws(RuntimeError) in try await self.remove(image, seenUnused: look) }
+        let scan = uses.withLock { $0.beginScan() }
+        defer { uses.withLock { $0.endScan(scan) } }
+        try await body { image throws(RuntimeError) in try await self.remove(image, unusedInScan: scan) }
     }
 
-    private func remove(_ image: Image, seenUnused look: UInt64) async throws(RuntimeError) -> Bool {
+    private func remove(_ image: Image, unusedInScan scan: UInt64) async throws(RuntimeError) -> Bool {
         let names = (image.tags + image.digests).map(ImageName.reference)
-        guard uses.withLock({ $0.beginRemoval(names, seenUnused: look) }) else { return false }
+        guard uses.withLock({ $0.beginRemoval(names, unusedInScan: scan) }) else { return false }
         defer { uses.withLock { $0.endRemoval(names) } }
         try await runtime.removeImage(image.id)
-        note("the record of a removed image stays") { records throws(FileError) in try records.remove(image.id) }
-        logger.notice("an unused image is removed", metadata: ["image": "\(image.tags.first ?? image.id)"])
+        updateRecords(onFailure: "failed to delete the record of a removed image") { records throws(FileError) in
+            try records.remove(image.id)
+        }
+        logger.notice("removed an unused image", metadata: ["image": "\(image.tags.first ?? image.id)"])
         return true
     }
 }

@@ -15,12 +15,12 @@ package final class KubeletLoop: Sendable {
     package static let mailboxMax = 1 << 16
 
     enum Message: Sendable {
-        case news(PodNews)
+        case podUpdate(PodUpdate)
         /// A ConfigMap or Secret that a volume projects has changed.
         case changed(ObjectName)
         /// A poll of the runtime has returned. `epochs` are the pods' epochs from before the poll.
         case seen([String: PodSeen], epochs: [String: UInt64])
-        case lookFailed(String)
+        case pollFailed(String)
         case outcome(uid: String, PodAction, PodOutcome)
         case statusWritten(uid: String, JSON?, version: Int64)
         case mirror(name: String, MirrorOutcome)
@@ -66,11 +66,11 @@ package final class KubeletLoop: Sendable {
     }
 
     /// The time of the last successful poll of the runtime; nil before the first.
-    package var lookedAt: Nanoseconds? { seenAt.withLock { $0 } }
+    package var polledAt: Nanoseconds? { seenAt.withLock { $0 } }
 
     package var counts: KubeletFigures { figures.withLock { $0 } }
 
-    package func tell(_ news: PodNews) { post.yield(.news(news)) }
+    package func tell(_ podUpdate: PodUpdate) { post.yield(.podUpdate(podUpdate)) }
     /// Polls the runtime now instead of at the next second.
     package func look() { post.yield(.look) }
     /// Evicts a pod, for example because it exceeds its limits or the node is short of a resource.
@@ -115,10 +115,10 @@ package final class KubeletLoop: Sendable {
         var starts: [String: Task<Void, Never>] = [:]
         var timer: Task<Void, Never>?
         var timerAt: Nanoseconds = .max
-        /// Whether a poll of the runtime is in progress. `lookAgain` requests another poll right after it.
-        var isLooking = false
-        var lookAgain = false
-        var lookedAt: Nanoseconds = 0
+        /// Whether a poll of the runtime is in progress. `pollAgain` requests another poll right after it.
+        var isPolling = false
+        var pollAgain = false
+        var polledAt: Nanoseconds = 0
         /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
@@ -159,7 +159,7 @@ package final class KubeletLoop: Sendable {
     private func rememberedAllocations() -> [String: PodAllocation] {
         @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {
-                logger.warning("\(what) of an earlier kubelet are not known", metadata: ["error": "\(error)"])
+                logger.warning("failed to restore \(what) of the previous kubelet", metadata: ["error": "\(error)"])
                 return nil
             }
         }
@@ -179,14 +179,14 @@ package final class KubeletLoop: Sendable {
         state.pods.wallAhead = Clock.now() &- now
         if message.mayChangeNetworks { state.mayNetworksDiffer = true }
         switch message {
-        case .news(let news): handle(news, now, &state)
+        case .podUpdate(let podUpdate): handle(podUpdate, now, &state)
         case .changed(let object): state.pods.changed(object)
         case .outcome(let uid, let action, let outcome): handle(uid, action, outcome, now, &state)
         case .statusWritten(let uid, let written, let version):
             state.pods.statusWritten(uid, written, version: version, now: now)
         case .seen(let seen, let epochs): observed(seen, epochs, now, &state)
-        case .lookFailed(let why):
-            state.isLooking = false
+        case .pollFailed(let why):
+            state.isPolling = false
             logger.debug("the runtime does not show its pods", metadata: ["error": "\(why)"])
         case .look: return look(now, &state)
         case .wake: state.timerAt = .max
@@ -199,8 +199,8 @@ package final class KubeletLoop: Sendable {
         decide(now, &state)
     }
 
-    private func handle(_ news: PodNews, _ now: Nanoseconds, _ state: inout State) {
-        switch news {
+    private func handle(_ podUpdate: PodUpdate, _ now: Nanoseconds, _ state: inout State) {
+        switch podUpdate {
         case .all(let pods):
             for pod in pods { executor.steps.meet(pod) }
             state.pods.sync(pods, now: now)
@@ -226,7 +226,7 @@ package final class KubeletLoop: Sendable {
     private func observed(
         _ seen: [String: PodSeen], _ epochs: [String: UInt64], _ now: Nanoseconds, _ state: inout State
     ) {
-        state.isLooking = false
+        state.isPolling = false
         seenAt.withLock { $0 = now }
         let driver = executor.groups.known?.driver
         if driver != state.pods.groupDriver {
@@ -235,20 +235,20 @@ package final class KubeletLoop: Sendable {
         }
         state.pods.observe(seen, epochs: epochs, now: now)
         figures.withLock { $0.count(seen) }
-        if state.lookAgain {
-            state.lookAgain = false
+        if state.pollAgain {
+            state.pollAgain = false
             look(now, &state)
         }
     }
 
     /// Starts a poll of the runtime (a PLEG relist in Kubernetes), or queues one if a poll is in progress.
     private func look(_ now: Nanoseconds, _ state: inout State) {
-        if state.isLooking {
-            state.lookAgain = true
+        if state.isPolling {
+            state.pollAgain = true
             return
         }
-        state.isLooking = true
-        state.lookedAt = now
+        state.isPolling = true
+        state.polledAt = now
         let epochs = state.pods.epochs
         Task { [executor, post] in
             do throws(RuntimeError) {
@@ -257,7 +257,7 @@ package final class KubeletLoop: Sendable {
                 executor.times.looked(since: began)
                 await post.deliver(.seen(seen, epochs: epochs))
             } catch {
-                await post.deliver(.lookFailed(error.rpcDescription))
+                await post.deliver(.pollFailed(error.rpcDescription))
             }
         }
     }
@@ -273,27 +273,27 @@ package final class KubeletLoop: Sendable {
         for (name, step) in decision.mirrors {
             Task { [mirrors, post] in await post.deliver(.mirror(name: name, await mirrors.carryOut(step))) }
         }
-        tellHostPorts(&state)
-        tellNetworkedPods(&state)
+        reportHostPorts(&state)
+        reportNetworkedPods(&state)
         shareCPU(&state)
-        if state.pods.isSynced && executor.devices.areGiven { executor.devices.keep(state.pods.active) }
-        if state.pods.isSynced { executor.topology.keep(state.pods.active) }
-        if state.pods.isSynced && executor.claims.areUsed { executor.claims.keep(state.pods.claimants) }
+        if state.pods.isSynced && executor.devices.areGiven { executor.devices.releaseAll(except: state.pods.active) }
+        if state.pods.isSynced { executor.topology.releaseAll(except: state.pods.active) }
+        if state.pods.isSynced && executor.claims.areUsed { executor.claims.releaseAll(except: state.pods.claimants) }
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 
     /// Reports the host ports if they have changed. Nothing is reported until all running pods are known, so that a
     /// restarted kubelet does not remove their rules.
-    private func tellHostPorts(_ state: inout State) {
-        guard lookedAt != nil, state.pods.knowsWhatRuns else { return }
+    private func reportHostPorts(_ state: inout State) {
+        guard polledAt != nil, state.pods.knowsWhatRuns else { return }
         let ports = state.pods.hostPorts
         guard ports != state.hostPorts else { return }
         state.hostPorts = ports
         onHostPorts(ports)
     }
 
-    private func tellNetworkedPods(_ state: inout State) {
-        guard state.mayNetworksDiffer, lookedAt != nil, state.pods.knowsWhatRuns else { return }
+    private func reportNetworkedPods(_ state: inout State) {
+        guard state.mayNetworksDiffer, polledAt != nil, state.pods.knowsWhatRuns else { return }
         state.mayNetworksDiffer = false
         let pods = state.pods.networked
         guard pods != state.networkedPods else { return }
@@ -356,7 +356,7 @@ extension KubeletLoop.Message {
     /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
     fileprivate var mayChangeNetworks: Bool {
         switch self {
-        case .news, .seen: true
+        case .podUpdate, .seen: true
         case .outcome(_, let action, _): action.isLifecycle
         default: false
         }

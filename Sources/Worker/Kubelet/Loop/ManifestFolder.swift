@@ -31,12 +31,12 @@ package struct ManifestFolder: Sendable {
         var problem = ""
         while !Task.isCancelled {
             do {
-                let files = try await PatientThread.run("read", path) { [path] in try Self.look(path) }
+                let files = try await TimedFileOperation.run("read", path) { [path] in try Self.look(path) }
                 told = take(files, &shelf, told)
                 problem = ""
             } catch {
                 if "\(error)" != problem {
-                    logger.warning("manifests are not read", metadata: ["path": "\(path)", "error": "\(error)"])
+                    logger.warning("failed to read manifests", metadata: ["path": "\(path)", "error": "\(error)"])
                 }
                 problem = "\(error)"
             }

@@ -38,7 +38,7 @@ package struct ManifestURL: Sendable {
                 (last, problem) = (bytes, nil)
             } catch {
                 if "\(error)" != problem {
-                    logger.warning("manifests are not read", metadata: ["url": "\(url)", "error": "\(error)"])
+                    logger.warning("failed to read manifests", metadata: ["url": "\(url)", "error": "\(error)"])
                 }
                 problem = "\(error)"
             }

@@ -6,7 +6,7 @@ import Logging
 import Pods
 
 /// An update about this node's pods, from the API or from a manifest source.
-package enum PodNews: Sendable {
+package enum PodUpdate: Sendable {
     case all([JSON])
     case changed(JSON)
     case gone(uid: String)
@@ -18,11 +18,11 @@ package struct PodSource: Sendable {
     private let follower: Follower<JSON>
 
     package init(
-        client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodNews) -> Void
+        client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodUpdate) -> Void
     ) {
         let scope = InformerScope(.pods, fieldSelector: "spec.nodeName=\(nodeName)")
-        follower = Follower(client, scope, item: Self.own) { news in
-            switch news {
+        follower = Follower(client, scope, item: Self.own) { podUpdate in
+            switch podUpdate {
             case .listed(let pods, _): report(.all(pods))
             case .changed(.added(let pod)), .changed(.modified(let pod)):
                 if let pod = Self.own(pod) { report(.changed(pod)) }

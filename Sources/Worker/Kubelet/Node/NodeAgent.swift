@@ -14,13 +14,13 @@ package final class NodeAgent: Sendable {
     /// runtime.
     private static let startMax: Nanoseconds = .seconds(10)
     /// The interval between events about another machine that acts as this node.
-    private static let twinEvery: Nanoseconds = .seconds(3600)
+    private static let duplicateReportInterval: Nanoseconds = .seconds(3600)
     private let configuration: KubeletConfiguration
     private let facts: MachineFacts
     private let client: any ObjectClient
     private let runtime: any ContainerRuntime
     private let groups: RuntimeGroups
-    private let lookedAt: @Sendable () -> Nanoseconds?
+    private let polledAt: @Sendable () -> Nanoseconds?
     private let pressures: @Sendable () -> [String]
     private let devices: @Sendable () -> [String: DeviceCount]
     private let volumesInUse: @Sendable () -> [String]
@@ -42,14 +42,14 @@ package final class NodeAgent: Sendable {
         var images: [Image] = []
         var health = RuntimeHealth()
         var startedAt = Clock.steady()
-        var twinToldAt: Nanoseconds?
+        var duplicateReportedAt: Nanoseconds?
     }
     private let state = Mutex(State())
 
     package init(
         configuration: KubeletConfiguration, facts: MachineFacts, client: any ObjectClient,
         runtime: any ContainerRuntime, groups: RuntimeGroups,
-        lookedAt: @escaping @Sendable () -> Nanoseconds?, pressures: @escaping @Sendable () -> [String],
+        polledAt: @escaping @Sendable () -> Nanoseconds?, pressures: @escaping @Sendable () -> [String],
         devices: @escaping @Sendable () -> [String: DeviceCount],
         volumesInUse: @escaping @Sendable () -> [String], isShuttingDown: @escaping @Sendable () -> Bool,
         events: EventRecorder, logger: Logger, onNode: @escaping @Sendable (JSON) -> Void,
@@ -60,7 +60,7 @@ package final class NodeAgent: Sendable {
         self.client = client
         self.runtime = runtime
         self.groups = groups
-        self.lookedAt = lookedAt
+        self.polledAt = polledAt
         self.pressures = pressures
         self.devices = devices
         self.volumesInUse = volumesInUse
@@ -89,8 +89,8 @@ package final class NodeAgent: Sendable {
             let problem = await problem()
             let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
             let (pressures, devices) = (pressures(), devices())
-            let isNews = problemTold != .some(problem) || pressuresTold != pressures || devicesTold != devices
-            if isNews || now >= nextAt || !hasCIDR {
+            let hasChanged = problemTold != .some(problem) || pressuresTold != pressures || devicesTold != devices
+            if hasChanged || now >= nextAt || !hasCIDR {
                 let outcome = await report(problem, pressures, now)
                 pace.note(outcome)
                 if outcome == .written {
@@ -115,7 +115,7 @@ package final class NodeAgent: Sendable {
             logger.debug("the runtime does not answer", metadata: ["error": "\(error)"])
         }
         if isShuttingDown() { return "node is shutting down" }
-        let problem = state.withLock { $0.health.problem(lookedAt: lookedAt(), now: Clock.steady()) }
+        let problem = state.withLock { $0.health.problem(polledAt: polledAt(), now: Clock.steady()) }
         return problem ?? configuration.networkProblem().map { "pod network not ready: \($0)" }
     }
 
@@ -133,7 +133,7 @@ package final class NodeAgent: Sendable {
         do throws(StatusError) {
             let node = try await registered()
             onNode(node)
-            tellTwin(node, now)
+            reportDuplicateNode(node, now)
             noteCIDRs(node)
             // Do not report NotReady just because the kubelet has restarted. That would remove running pods from
             // Services.
@@ -147,7 +147,7 @@ package final class NodeAgent: Sendable {
             let written = try await client.patch(
                 .nodes, namespace: nil, name: configuration.nodeName, subresource: "status", type: .merge, patch)
             noteCIDRs(written)
-            tellReadiness(problem == nil, now)
+            reportReadiness(problem == nil, now)
             return .written
         } catch  where error.isConflict {
             // A conflict is expected, because controllers write taints and the pod CIDR. The next attempt rereads the
@@ -155,17 +155,17 @@ package final class NodeAgent: Sendable {
             logger.debug("the node changed meanwhile", metadata: ["error": "\(error)"])
             return .missed
         } catch {
-            logger.info("the node's status is not written", metadata: ["error": "\(error)"])
+            logger.info("failed to write the node's status", metadata: ["error": "\(error)"])
             return (400..<429).contains(error.code) ? .refused : .missed
         }
     }
 
     /// Whether the kubelet has just started and does not know the runtime's health yet.
     private func isStarting(_ now: Nanoseconds) -> Bool {
-        state.withLock { now &- $0.startedAt < Self.startMax && !$0.health.isKnown(lookedAt: lookedAt()) }
+        state.withLock { now &- $0.startedAt < Self.startMax && !$0.health.isKnown(polledAt: polledAt()) }
     }
 
-    private func tellReadiness(_ isReady: Bool, _ now: Nanoseconds) {
+    private func reportReadiness(_ isReady: Bool, _ now: Nanoseconds) {
         let changed = state.withLock { state in
             state.reportedAt = now
             defer { state.wasReady = isReady }
@@ -179,18 +179,20 @@ package final class NodeAgent: Sendable {
 
     /// Reports that another machine acts as this node, for example from a cloned disk. Each pod then runs on both
     /// machines, and they overwrite each other's status.
-    private func tellTwin(_ node: JSON, _ now: Nanoseconds) {
+    private func reportDuplicateNode(_ node: JSON, _ now: Nanoseconds) {
         let boot = node["status", "nodeInfo", "bootID"]?.string ?? ""
         guard !boot.isEmpty, !facts.bootID.isEmpty, boot != facts.bootID else { return }
-        let isNews = state.withLock { state in
+        let hasChanged = state.withLock { state in
             // Ignore the boot ID until the first report, because it may be this machine's own from before a reboot.
-            guard state.wasReady != nil, state.twinToldAt.map({ now &- $0 >= Self.twinEvery }) ?? true else {
+            guard state.wasReady != nil,
+                state.duplicateReportedAt.map({ now &- $0 >= Self.duplicateReportInterval }) ?? true
+            else {
                 return false
             }
-            state.twinToldAt = now
+            state.duplicateReportedAt = now
             return true
         }
-        guard isNews else { return }
+        guard hasChanged else { return }
         let address = node["status", "addresses"]?.elements.first?["address"]?.string ?? "an unknown address"
         let message =
             "Another machine, at \(address), reports as this node: each of its pods runs twice. Stop one of them, remove "
@@ -222,14 +224,14 @@ package final class NodeAgent: Sendable {
         }
         if isFirst {
             state.withLock { $0.isCompleted = true }
-            tellOtherLabels(node)
+            logDifferingLabels(node)
         }
         return node
     }
 
     /// Logs the configured labels that have a different value on the Node. The Node's value is kept, because an
     /// administrator may have changed it.
-    private func tellOtherLabels(_ node: JSON) {
+    private func logDifferingLabels(_ node: JSON) {
         for (key, value) in configuration.labels.sorted(by: { $0.key < $1.key }) where node.labels[key] != value {
             let command = "kubectl label node \(configuration.nodeName) --overwrite \(key)=\(value)"
             logger.notice("the node keeps its label \(key)=\(node.labels[key] ?? ""); to change it: \(command)")

@@ -40,7 +40,7 @@ package struct NodeLease {
                     try await renew(owner)
                     retry = Self.retryFirst
                 } catch {
-                    logger.info("the node's lease is not renewed", metadata: ["error": "\(error)"])
+                    logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
                     pause = min(retry, pause)
                     retry = 2 * pause
                 }

@@ -164,7 +164,7 @@ package enum NodeObject {
     private static func foreignAmounts(_ known: JSON, _ old: JSON) -> [(String, JSON)] {
         let names = ["capacity", "allocatable"].flatMap { old[$0]?.object?.members.map(\.key) ?? [] }
         return Set(names).subtracting(known.object?.members.map(\.key) ?? []).sorted().map { name in
-            (name, DeviceWish.isExtended(name) ? old["capacity", name] ?? .null : .null)
+            (name, ContainerDeviceRequest.isExtended(name) ? old["capacity", name] ?? .null : .null)
         }
     }
 

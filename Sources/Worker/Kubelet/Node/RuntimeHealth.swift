@@ -8,7 +8,7 @@ package struct RuntimeHealth: Sendable {
     /// The node becomes NotReady if the runtime has not responded for this long, as in Kubernetes.
     package static let silenceMax: Nanoseconds = .seconds(30)
     /// The node becomes NotReady if no poll of the pods has succeeded for this long (PLEG in Kubernetes).
-    static let lookSilenceMax: Nanoseconds = .seconds(180)
+    static let pollSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
     private var refusal: String?
@@ -35,11 +35,11 @@ package struct RuntimeHealth: Sendable {
     }
 
     /// False until the runtime and the poll of all pods have each succeeded once.
-    package func isKnown(lookedAt: Nanoseconds?) -> Bool { answeredAt != nil && lookedAt != nil }
+    package func isKnown(polledAt: Nanoseconds?) -> Bool { answeredAt != nil && polledAt != nil }
 
-    /// The reason why the node is not ready, or nil if it is. `lookedAt` is the time of the last successful poll.
-    package func problem(lookedAt: Nanoseconds?, now: Nanoseconds) -> String? {
-        let problems = [runtimeProblem(now), refusal, Self.lookProblem(lookedAt, now)].compactMap(\.self)
+    /// The reason why the node is not ready, or nil if it is. `polledAt` is the time of the last successful poll.
+    package func problem(polledAt: Nanoseconds?, now: Nanoseconds) -> String? {
+        let problems = [runtimeProblem(now), refusal, Self.pollProblem(polledAt, now)].compactMap(\.self)
         return problems.count > 1 ? "[\(problems.joined(separator: ", "))]" : problems.first
     }
 
@@ -48,10 +48,10 @@ package struct RuntimeHealth: Sendable {
         return now &- answeredAt > Self.silenceMax ? "container runtime is down" : nil
     }
 
-    private static func lookProblem(_ lookedAt: Nanoseconds?, _ now: Nanoseconds) -> String? {
-        guard let lookedAt else { return "PLEG is not healthy: pleg has yet to be successful" }
-        let silence = now &- lookedAt
-        guard silence > lookSilenceMax else { return nil }
+    private static func pollProblem(_ polledAt: Nanoseconds?, _ now: Nanoseconds) -> String? {
+        guard let polledAt else { return "PLEG is not healthy: pleg has yet to be successful" }
+        let silence = now &- polledAt
+        guard silence > pollSilenceMax else { return nil }
         let seconds = silence / .second
         return "PLEG is not healthy: pleg was last seen active \(seconds / 60)m\(seconds % 60)s ago; threshold is 3m0s"
     }

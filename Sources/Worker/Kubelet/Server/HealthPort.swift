@@ -8,14 +8,14 @@ import System
 struct HealthPort: Sendable {
     let port: Int
     /// When the kubelet last polled all pods; nil before the first time.
-    let lookedAt: @Sendable () -> Nanoseconds?
+    let polledAt: @Sendable () -> Nanoseconds?
 
     /// Starts the health server. If the port is in use, logs that and returns nil; the kubelet runs without it.
     func start(group: any EventLoopGroup, logger: Logger) async -> HTTPServer? {
         let service = HTTPClosureService { request, response in
             guard request.path == "/healthz" else { return response.plain(404, "404 page not found\n") }
-            let silence = lookedAt().map { Clock.steady() &- $0 } ?? 0
-            guard silence <= RuntimeHealth.lookSilenceMax else {
+            let silence = polledAt().map { Clock.steady() &- $0 } ?? 0
+            guard silence <= RuntimeHealth.pollSilenceMax else {
                 return response.plain(500, "the pods were last seen \(silence / .second) s ago\n")
             }
             response.plain(200, "ok")

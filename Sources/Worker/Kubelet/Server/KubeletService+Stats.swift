@@ -34,15 +34,15 @@ extension KubeletService {
 
     /// Serves `/metrics/slis`. It runs the health check first, so that the result is current.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
-        let silence = loop.lookedAt.map { Clock.steady() &- $0 } ?? 0
-        health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.lookSilenceMax)
+        let silence = loop.polledAt.map { Clock.steady() &- $0 } ?? 0
+        health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.pollSilenceMax)
         response.text(200, health.registry.render(), contentType: MetricsRegistry.contentType)
     }
 
     func serveResourceMetrics(_ response: HTTPResponseWriter) async {
         let text: String
         do throws(RuntimeError) { text = ResourceMetrics.text(try await stats.collect()) } catch {
-            logger.info("no figures about containers", metadata: ["error": "\(error)"])
+            logger.info("failed to get container statistics", metadata: ["error": "\(error)"])
             text = ResourceMetrics.outcome(isComplete: false)
         }
         response.text(200, text, contentType: MetricsRegistry.contentType)

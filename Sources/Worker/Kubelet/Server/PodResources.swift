@@ -34,7 +34,7 @@ package struct PodResources: GRPCService {
             try Files.makeDirectory(directory, mode: 0o750)
             _ = try await server.start()
         } catch {
-            return logger.error("no program learns the pods' devices", metadata: ["error": "\(error)"])
+            return logger.error("failed to serve the pod resources API", metadata: ["error": "\(error)"])
         }
         while !Task.isCancelled { do { try await Task.sleep(for: .seconds(3600)) } catch { break } }
         await server.stop(grace: .seconds(1))
@@ -93,7 +93,8 @@ extension PodResources {
                 for grant in devices.grants(life.spec.uid)[container.name] ?? [] {
                     for id in grant.ids.sorted() { write(grant.resource, id, devices, 2, &writer) }
                 }
-                let cpus = executor.topology.cpus?.current.of(life.spec.uid, container.name)?.numbers ?? []
+                let cpus =
+                    executor.topology.cpus?.current.assignedCPUs(of: life.spec.uid, container.name)?.numbers ?? []
                 writer.packed(3, cpus.sorted().map(Int64.init))
                 let memory = executor.topology.memory?.ledger.grants[life.spec.uid] ?? []
                 for grant in memory where grant.container == container.name {

@@ -83,7 +83,7 @@ final class ClaimMetrics: Sendable {
 
     private func room(_ claim: [String], _ path: String) async -> FileSystemRoom? {
         do {
-            return try await PatientThread.run("measure", path, seconds: Self.secondsMax) { [self] in
+            return try await TimedFileOperation.run("measure", path, seconds: Self.secondsMax) { [self] in
                 defer { state.withLock { _ = $0.waiting.remove(claim) } }
                 return FileSystemRoom.read(path)
             }

@@ -236,7 +236,7 @@ package final class StatsCollector: Sendable {
             return ready[name].map { (name, $0.path, volume["emptyDir", "medium"]?.string == "Memory") }
         }
         do {
-            let usage = try await PatientThread.run("measure", "the volumes of \(life.spec.fullName)") {
+            let usage = try await TimedFileOperation.run("measure", "the volumes of \(life.spec.fullName)") {
                 try wanted.map { name, path, isMemory in
                     let used = try DirectoryUsage.measure(path)
                     return VolumeUsage(name: name, usedBytes: used.bytes, usedInodes: used.inodes, isMemory: isMemory)

@@ -9,7 +9,7 @@ import Synchronization
 import System
 
 final class EvictionLoop: Sendable {
-    private static let lookEvery: Duration = .seconds(10)
+    private static let checkInterval: Duration = .seconds(10)
 
     private let executor: PodExecutor
     private let loop: KubeletLoop
@@ -37,7 +37,7 @@ final class EvictionLoop: Sendable {
     func run() async {
         while !Task.isCancelled {
             await look()
-            do { try await Task.sleep(for: Self.lookEvery) } catch { return }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
         }
     }
 
@@ -54,16 +54,16 @@ final class EvictionLoop: Sendable {
             show(decision.pressures)
             for victim in decision.victims { evict(victim) }
         } catch {
-            logger.debug("no figures about containers", metadata: ["error": "\(error)"])
+            logger.debug("failed to get container statistics", metadata: ["error": "\(error)"])
         }
     }
 
     private func show(_ pressures: [String]) {
-        let isNews = shown.withLock { shown in
+        let hasChanged = shown.withLock { shown in
             defer { shown = pressures }
             return shown != pressures
         }
-        if isNews { loop.tell(pressures: pressures) }
+        if hasChanged { loop.tell(pressures: pressures) }
     }
 
     private func evict(_ victim: Eviction.Victim) {

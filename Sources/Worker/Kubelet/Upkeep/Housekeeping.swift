@@ -62,14 +62,14 @@ package final class Housekeeping: Sendable {
             guard let found = disk(mountpoint), found.usedPercent >= limits.imageGCHighPercent else { return }
             _ = try await removeImages { disk(mountpoint)?.usedPercent ?? 0 > limits.imageGCLowPercent }
         } catch {
-            logger.warning("images are not collected", metadata: ["error": "\(error)"])
+            logger.warning("image garbage collection failed", metadata: ["error": "\(error)"])
         }
     }
 
     /// Removes all unused images, regardless of free space. Returns whether it removed any.
     func removeUnusedImages() async -> Bool {
         do throws(RuntimeError) { return try await removeImages { true } } catch {
-            logger.warning("images are not collected", metadata: ["error": "\(error)"])
+            logger.warning("image garbage collection failed", metadata: ["error": "\(error)"])
             return false
         }
     }
@@ -122,7 +122,7 @@ package final class Housekeeping: Sendable {
             await executor.driverVolumes.releaseUnused()
             await executor.removeOldGroups()
         } catch {
-            logger.warning("leftovers of pods stay", metadata: ["error": "\(error)"])
+            logger.warning("failed to remove leftovers of pods", metadata: ["error": "\(error)"])
         }
     }
 
@@ -136,11 +136,12 @@ package final class Housekeeping: Sendable {
                     try await removeLeftovers(of: uid)
                 } catch {
                     // Continue with the other pods, because only this pod's CSI driver may be unavailable.
-                    logger.warning("leftovers of a pod stay", metadata: ["uid": "\(uid)", "error": "\(error)"])
+                    logger.warning(
+                        "failed to remove leftovers of a pod", metadata: ["uid": "\(uid)", "error": "\(error)"])
                 }
             }
         } catch {
-            logger.warning("leftovers of pods stay", metadata: ["error": "\(error)"])
+            logger.warning("failed to remove leftovers of pods", metadata: ["error": "\(error)"])
         }
     }
 

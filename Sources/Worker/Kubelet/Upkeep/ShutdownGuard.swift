@@ -10,7 +10,7 @@ import System
 package final class ShutdownGuard: Sendable {
     private static let retryFirst: Nanoseconds = .second
     private static let retryLast: Nanoseconds = .seconds(60)
-    private static let lookEvery: Duration = .milliseconds(100)
+    private static let checkInterval: Duration = .milliseconds(100)
     /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
 
@@ -47,13 +47,13 @@ package final class ShutdownGuard: Sendable {
 
     private func watch() async throws {
         let (logind, seconds) = (logind, plan.seconds)
-        try await PatientThread.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }
+        try await TimedFileOperation.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }
         var delay: ShutdownDelay?
-        let (events, post) = AsyncStream.makeStream(of: Logind.News.self)
+        let (events, post) = AsyncStream.makeStream(of: Logind.ShutdownEvent.self)
         let isOver = Flag()
         let watcher = Task {
             defer { post.finish() }
-            try await PatientThread.run("watch", logind.bus, seconds: Self.watchSeconds) {
+            try await TimedFileOperation.run("watch", logind.bus, seconds: Self.watchSeconds) {
                 try logind.watch(isOver: { isOver.isSet }) { post.yield($0) }
             }
         }
@@ -72,7 +72,9 @@ package final class ShutdownGuard: Sendable {
                 loop.tell(isShuttingDown: false)
             }
             // Take the inhibitor lock only after the watch has started, so that no delayed shutdown goes unnoticed.
-            if delay == nil { delay = try await PatientThread.run("call", logind.bus) { try logind.delayShutdown() } }
+            if delay == nil {
+                delay = try await TimedFileOperation.run("call", logind.bus) { try logind.delayShutdown() }
+            }
         }
         isOver.set()
         try await watcher.value
@@ -90,7 +92,7 @@ package final class ShutdownGuard: Sendable {
             for uid in pods { loop.evict(uid, ShutdownPlan.verdict(group)) }
             let end = Clock.steady() &+ .seconds(group.seconds)
             while Clock.steady() < end, await loop.ask({ !$0.active.isDisjoint(with: pods) }) ?? false {
-                do { try await Task.sleep(for: Self.lookEvery) } catch { return }
+                do { try await Task.sleep(for: Self.checkInterval) } catch { return }
             }
         }
     }

@@ -7,7 +7,8 @@ extension Cgroups {
         _ group: String, _ body: @escaping @Sendable (Cgroups) throws -> Value
     ) async throws -> Value {
         let result: Result<Value, any Error> = await places.pass {
-            do { return .success(try await PatientThread.run("change the group", group) { try body(self) }) } catch {
+            do { return .success(try await TimedFileOperation.run("change the group", group) { try body(self) }) } catch
+            {
                 return .failure(error)
             }
         }

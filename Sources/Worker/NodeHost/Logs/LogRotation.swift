@@ -42,7 +42,7 @@ package struct LogRotation: Sendable {
         } catch let error as FileError where error.isMissing {
             return
         } catch {
-            logger.warning("a log is not rotated", metadata: ["path": "\(path)", "error": "\(error)"])
+            logger.warning("failed to rotate a log", metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 
@@ -54,13 +54,13 @@ package struct LogRotation: Sendable {
                 if old.hasSuffix(LogArchive.unfinished) {
                     try folder.remove(old)
                 } else {
-                    try await PatientThread.run("compress", old, seconds: Self.compressionSecondsMax) {
+                    try await TimedFileOperation.run("compress", old, seconds: Self.compressionSecondsMax) {
                         try LogArchive.compress(old, in: folder)
                     }
                 }
             }
         } catch {
-            logger.warning("an old log is not compressed", metadata: ["log": "\(name)", "error": "\(error)"])
+            logger.warning("failed to compress an old log", metadata: ["log": "\(name)", "error": "\(error)"])
         }
     }
 

@@ -76,22 +76,22 @@ package struct Logind: Sendable {
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text
     }
 
-    package enum News: Sendable { case watching, shutdown, cancellation }
+    package enum ShutdownEvent: Sendable { case watching, shutdown, cancellation }
 
-    /// Watches for shutdowns until `isOver` returns true. Calls `tell` when watching has started, when a shutdown
+    /// Watches for shutdowns until `isOver` returns true. Calls `onEvent` when watching has started, when a shutdown
     /// begins, and when one is cancelled.
-    package func watch(isOver: () -> Bool, _ tell: (News) -> Void) throws {
+    package func watch(isOver: () -> Bool, _ onEvent: (ShutdownEvent) -> Void) throws {
         let connection = try BusConnection(bus)
         _ = try connection.callBus(
             "AddMatch",
             .string("type='signal',interface='\(Self.interface)',member='PrepareForShutdown',path='\(Self.path)'"))
-        tell(.watching)
+        onEvent(.watching)
         while !isOver() {
             guard let signal = try connection.signal(milliseconds: Self.lookMilliseconds),
                 signal.fields[.member] == .string("PrepareForShutdown"),
                 case .bool(let begins)? = try signal.arguments().first, try isOwn(signal, connection)
             else { continue }
-            tell(begins ? .shutdown : .cancellation)
+            onEvent(begins ? .shutdown : .cancellation)
         }
     }
 }

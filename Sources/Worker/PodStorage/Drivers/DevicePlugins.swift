@@ -109,7 +109,7 @@ package final class DevicePlugins: Sendable {
                 "requested API version \(versions.joined(separator: ", ")) is not supported by kubelet. "
                     + "Supported version is [\(DevicePluginAPI.version)]")
         }
-        guard DeviceWish.isExtended(resource) else {
+        guard ContainerDeviceRequest.isExtended(resource) else {
             throw GRPCStatus(.invalidArgument, "the ResourceName \"\(resource)\" is invalid")
         }
     }
@@ -136,7 +136,7 @@ package final class DevicePlugins: Sendable {
             try Files.write(
                 names.sorted().joined(separator: "\n"), to: directory + "/tern-resources", mode: 0o600, isDurable: true)
         } catch {
-            logger.warning("the names of device plugins are not kept", metadata: ["error": "\(error)"])
+            logger.warning("failed to save the names of device plugins", metadata: ["error": "\(error)"])
         }
     }
 
@@ -182,40 +182,43 @@ package final class DevicePlugins: Sendable {
         }
         for uid in pods {
             do {
-                if let grants = try records.read(uid) { state.withLock { $0.ledger.give(uid, grants) } }
+                if let grants = try records.read(uid) { state.withLock { $0.ledger.assign(uid, grants) } }
             } catch {
-                logger.error("a pod's devices are not known", metadata: ["uid": "\(uid)", "error": "\(error)"])
+                logger.error("failed to restore a pod's devices", metadata: ["uid": "\(uid)", "error": "\(error)"])
             }
         }
     }
 
     /// Frees the devices of all pods whose UIDs are not in `pods`.
-    package func keep(_ pods: Set<String>) {
-        state.withLock { if !$0.ledger.pods.allSatisfy(pods.contains) { $0.ledger.keep(pods) } }
+    package func releaseAll(except pods: Set<String>) {
+        state.withLock { if !$0.ledger.pods.allSatisfy(pods.contains) { $0.ledger.releaseAll(except: pods) } }
     }
 
     /// Allocates the devices that the pod's containers request; existing allocations are kept. Resources that no plugin
     /// on this node offers are ignored. `nodes` has the preferred NUMA nodes by container name.
-    package func give(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
-        let wishes = DeviceWish.all(spec).filter { wish in state.withLock { $0.ledger.offers(wish.resource) } }
-        guard !wishes.isEmpty else { return }
+    package func assign(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
+        let deviceRequests = ContainerDeviceRequest.all(spec).filter { deviceRequest in
+            state.withLock { $0.ledger.offers(deviceRequest.resource) }
+        }
+        guard !deviceRequests.isEmpty else { return }
         await begin()
         defer { finish() }
-        // `handedOn` has, by resource, the devices of earlier init containers that later containers may reuse.
-        var handedOn: [String: Set<String>] = [:]
-        for wish in wishes {
-            let known = state.withLock { $0.ledger.grants(spec.uid)[wish.container] ?? [] }
+        // `reusable` has, by resource, the devices of earlier init containers that later containers may reuse.
+        var reusable: [String: Set<String>] = [:]
+        for deviceRequest in deviceRequests {
+            let known = state.withLock { $0.ledger.grants(spec.uid)[deviceRequest.container] ?? [] }
             let grant: DeviceGrant
-            if let old = known.first(where: { $0.resource == wish.resource }) {
+            if let old = known.first(where: { $0.resource == deviceRequest.resource }) {
                 grant = old
             } else {
-                grant = try await choose(wish, handedOn[wish.resource] ?? [], near: nodes[wish.container])
-                try note(grant, wish.container, spec.uid)
+                grant = try await choose(
+                    deviceRequest, reusable[deviceRequest.resource] ?? [], near: nodes[deviceRequest.container])
+                try note(grant, deviceRequest.container, spec.uid)
             }
-            if wish.endsFirst {
-                handedOn[wish.resource, default: []].formUnion(grant.ids)
+            if deviceRequest.endsFirst {
+                reusable[deviceRequest.resource, default: []].formUnion(grant.ids)
             } else {
-                handedOn[wish.resource]?.subtract(grant.ids)
+                reusable[deviceRequest.resource]?.subtract(grant.ids)
             }
         }
     }
@@ -224,36 +227,36 @@ package final class DevicePlugins: Sendable {
         var grants = state.withLock { $0.ledger.grants(uid) }
         grants[container, default: []].append(grant)
         try records.write(uid, grants)
-        state.withLock { [grants] in $0.ledger.give(uid, grants) }
+        state.withLock { [grants] in $0.ledger.assign(uid, grants) }
     }
 
     /// Chooses the devices for one request, asking for the plugin's preference if it has one, and calls `Allocate`.
     private func choose(
-        _ wish: DeviceWish, _ handedOn: Set<String>, near nodes: NodeMask?
+        _ deviceRequest: ContainerDeviceRequest, _ reusable: Set<String>, near nodes: NodeMask?
     ) async throws -> DeviceGrant {
         let (free, order, plugin) = state.withLock { state in
-            let free = state.ledger.free(wish.resource, handedOn: handedOn)
-            let order = state.ledger.sorted(free.reused + free.fresh, of: wish.resource, near: nodes)
-            return (free, order, state.plugins[wish.resource])
+            let free = state.ledger.free(deviceRequest.resource, reusable: reusable)
+            let order = state.ledger.sorted(free.reused + free.fresh, of: deviceRequest.resource, near: nodes)
+            return (free, order, state.plugins[deviceRequest.resource])
         }
         let all = order.near + order.far
-        guard all.count >= wish.count, let plugin else {
-            throw DeviceShortage(resource: wish.resource, wanted: wish.count, available: all.count)
+        guard all.count >= deviceRequest.count, let plugin else {
+            throw DeviceShortage(resource: deviceRequest.resource, wanted: deviceRequest.count, available: all.count)
         }
         // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
-        let available = order.near.count >= wish.count ? order.near : all
-        let must = Array(free.reused.filter(available.contains).prefix(wish.count))
-        var ids = Array(available.prefix(wish.count))
+        let available = order.near.count >= deviceRequest.count ? order.near : all
+        let must = Array(free.reused.filter(available.contains).prefix(deviceRequest.count))
+        var ids = Array(available.prefix(deviceRequest.count))
         if plugin.options.hasPreference {
-            let preferred = try await prefer(plugin.channel, available, must, wish.count)
+            let preferred = try await prefer(plugin.channel, available, must, deviceRequest.count)
             // Accept the plugin's preference only if it names the right number of available devices.
-            if Set(preferred).count == wish.count, Set(preferred).isSubset(of: available) { ids = preferred }
+            if Set(preferred).count == deviceRequest.count, Set(preferred).isSubset(of: available) { ids = preferred }
         }
         var request = ProtobufWriter()
         request.message(1) { $0.strings(1, ids) }
         let answer = try await plugin.channel.unary(
             DevicePluginAPI.allocate, request.bytes, timeout: Self.callTimeout)
-        return DeviceGrant(resource: wish.resource, ids: ids, answer: answer)
+        return DeviceGrant(resource: deviceRequest.resource, ids: ids, answer: answer)
     }
 
     private func prefer(

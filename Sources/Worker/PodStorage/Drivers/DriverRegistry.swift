@@ -15,7 +15,7 @@ import Synchronization
 import System
 
 package final class DriverRegistry: Sendable {
-    private static let lookEvery = Duration.seconds(1)
+    private static let checkInterval = Duration.seconds(1)
     /// The interval for republishing drivers, in case the Node was deleted or its labels were changed.
     private static let announceEvery: Nanoseconds = .seconds(300)
     private static let pluginsMax = 256
@@ -94,7 +94,7 @@ package final class DriverRegistry: Sendable {
             look()
             await announceAll()
             await claims.wipe()
-            do { try await Task.sleep(for: Self.lookEvery) } catch { break }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { break }
         }
         let drivers = state.withLock { state in
             defer { state = State() }

@@ -62,7 +62,7 @@ package final class DriverVolumes: Sendable {
     /// Finds the volumes that a previous kubelet process mounted. Must be called before the node's status is reported.
     package func restore() {
         func tell(_ error: any Error) {
-            logger.error("a volume of an earlier kubelet is not known", metadata: ["error": "\(error)"])
+            logger.error("failed to restore a volume of the previous kubelet", metadata: ["error": "\(error)"])
         }
         for (_, record) in folders.staged(on: nodeName, unreadable: tell) {
             state.withLock { $0.ledger.stage(record.key, isAttached: !record.attachment.isEmpty) }
@@ -108,7 +108,7 @@ package final class DriverVolumes: Sendable {
     /// record.
     private func record(in directory: String) -> DriverRecord? {
         do { return try DriverRecord.read(directory) } catch {
-            logger.warning("a note about a volume is not read", metadata: ["error": "\(error)"])
+            logger.warning("failed to read the record of a volume", metadata: ["error": "\(error)"])
             return nil
         }
     }
@@ -135,7 +135,7 @@ package final class DriverVolumes: Sendable {
         try await publish(volume, in: directory, for: pod, driver, policy, context, group)
         if let claim, driver.abilities.contains(.expansion) { try await grow(volume, claim, pod, driver) }
         if let group, !driver.abilities.contains(.mountGroup), policy.ownsFiles(of: volume) {
-            try await VolumeOwnership.give(
+            try await VolumeOwnership.setGroup(
                 directory + "/mount", to: group,
                 unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
         }
@@ -239,7 +239,7 @@ extension DriverVolumes {
     package func release(uid: String) async throws {
         guard DriverFolders.isName(uid) else { return }
         let found = folders.published(to: uid, on: nodeName) { error in
-            logger.error("a note about a volume is not read", metadata: ["error": "\(error)"])
+            logger.error("failed to read the record of a volume", metadata: ["error": "\(error)"])
         }
         if !found.isEmpty {
             // Unmount the subPath bind mounts first, because they would keep the volume busy.
@@ -266,17 +266,18 @@ extension DriverVolumes {
             state.ledger.leave(all: uid)
             state.mounted[uid] = nil
         }
-        if before != inUse { await tellInUse() }
+        if before != inUse { await reportInUse() }
     }
 
     /// Unstages the volumes that no pod uses. A killed kubelet or an unresponsive driver leaves them behind.
     package func releaseUnused() async {
         let all = folders.staged(on: nodeName) { error in
-            logger.warning("a staged volume is not known", metadata: ["error": "\(error)"])
+            logger.warning("failed to read the record of a staged volume", metadata: ["error": "\(error)"])
         }
         for (_, record) in all where !state.withLock({ $0.ledger.isUsed(record.key) }) {
             do { try await turns.pass(record.key) { await self.unstage(record) } } catch {
-                logger.warning("a volume stays staged", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
+                logger.warning(
+                    "failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
             }
         }
     }
@@ -298,16 +299,16 @@ extension DriverVolumes {
         } catch {
             let text = (error as? VolumeError)?.message ?? "\(error)"
             return logger.warning(
-                "a volume stays staged", metadata: ["volume": "\(record.handle)", "error": "\(text)"])
+                "failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(text)"])
         }
         state.withLock { $0.ledger.unstage(record.key) }
-        if !record.attachment.isEmpty { await tellInUse() }
+        if !record.attachment.isEmpty { await reportInUse() }
     }
 
     /// Unmounts a volume that its driver no longer knows, because retrying the driver would never succeed. The unmount
     /// is not lazy: a busy mount is an error, so that the volume stays in use and attached.
     private func unmountUnknown(_ record: DriverRecord, in directory: String) async throws {
-        try await PatientThread.run("umount", directory) {
+        try await TimedFileOperation.run("umount", directory) {
             for path in try Files.mountPoints(below: directory).reversed() {
                 guard umount2(path, Int32(UMOUNT_NOFOLLOW)) == 0 else { throw FileError("umount", path) }
             }
@@ -318,7 +319,7 @@ extension DriverVolumes {
     }
 
     /// Reports the volumes in use. A failure is harmless, because the next Node status update includes them too.
-    private func tellInUse() async {
+    private func reportInUse() async {
         do { _ = try await report() } catch {
             logger.debug("the API does not know the volumes in use", metadata: ["error": "\(error)"])
         }

@@ -68,12 +68,12 @@ package final class ObjectCache: Sendable {
     }
 
     private func learned(_ name: ObjectName, _ value: KeyedObject) {
-        let isNews = entries.withLock { entries in
+        let hasChanged = entries.withLock { entries in
             guard let known = entries[name], known.value != value else { return false }
             return true
         }
         remember(name, value, Clock.steady())
-        if isNews { handler.withLock { $0 }.call(name) }
+        if hasChanged { handler.withLock { $0 }.call(name) }
     }
 
     private static func resource(_ name: ObjectName) -> GroupVersionResource {

@@ -124,7 +124,7 @@ package final class PodCertificates: Sendable {
         let account = pod["spec", "serviceAccountName"]?.string?.nonEmpty ?? "default"
         let accountUID = try await client.get(.serviceAccounts, namespace: pod.namespace, name: account).uid
         let nodeUID = try await client.get(.nodes, namespace: nil, name: nodeName).uid
-        let made = try await PatientThread.run("make", "a key") { try type.make() }
+        let made = try await TimedFileOperation.run("make", "a key") { try type.make() }
         var spec: JSON = [
             "signerName": source["signerName"] ?? "", "podName": .string(pod.name), "podUID": .string(pod.uid),
             "serviceAccountName": .string(account), "serviceAccountUID": .string(accountUID),

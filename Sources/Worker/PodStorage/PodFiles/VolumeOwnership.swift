@@ -10,8 +10,8 @@ enum VolumeOwnership {
 
     /// Sets the group of a volume's files. With `unlessRootHasIt`, a volume whose root directory has the right group
     /// and mode is skipped.
-    static func give(_ path: String, to group: gid_t, unlessRootHasIt: Bool) async throws {
-        try await PatientThread.run("chown", path, seconds: secondsMax) {
+    static func setGroup(_ path: String, to group: gid_t, unlessRootHasIt: Bool) async throws {
+        try await TimedFileOperation.run("chown", path, seconds: secondsMax) {
             let volume = try TenantDirectory(path)
             let root = try volume.open(".")
             if unlessRootHasIt, let found = root.status, found.group == group,
@@ -20,18 +20,18 @@ enum VolumeOwnership {
                 return
             }
             try volume.forEachFile { entry throws(FileError) in
-                if let file = try entry.open() { try give(file, group) }
+                if let file = try entry.open() { try setGroup(file, group) }
                 return true
             }
             // The root is changed last, so that an interrupted run is repeated in full.
-            try give(root, group)
+            try setGroup(root, group)
         }
     }
 
     /// The permission bits to add: read and write for owner and group, plus execute and setgid for a directory.
     private static func mode(of found: FileStatus) -> UInt32 { found.isDirectory ? 0o2770 : 0o660 }
 
-    private static func give(_ file: OpenFile, _ group: gid_t) throws(FileError) {
+    private static func setGroup(_ file: OpenFile, _ group: gid_t) throws(FileError) {
         guard let found = file.status, !found.isKind(S_IFLNK) else { return }
         try file.changeOwner(group: group)
         try file.changeMode(mode_t(found.permissions | mode(of: found)))

@@ -93,7 +93,7 @@ package struct ClaimedVolumes {
             let path = try LocalVolumeKeeper.path(volume.name, below: rootDirectory)
             // Record the use first, so that the directory is not deleted before the pod's containers have stopped.
             try uses.begin(volume.name, by: uid)
-            return try await PatientThread.run("mkdir", path) { [rootDirectory] in
+            return try await TimedFileOperation.run("mkdir", path) { [rootDirectory] in
                 LocalVolumeKeeper.closeFolder(below: rootDirectory)
                 return try Self.make(path, group)
             }
@@ -117,7 +117,7 @@ package struct ClaimedVolumes {
         guard let group else { return try uses.begin(volume, by: pod.uid) }
         try await Self.turns.pass("\(rootDirectory) \(volume)") { [uses] in
             guard try uses.beginOwning(volume, by: pod.uid) else { return }
-            try await VolumeOwnership.give(
+            try await VolumeOwnership.setGroup(
                 path, to: group,
                 unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
             try uses.endOwning(volume, by: pod.uid)

@@ -32,7 +32,7 @@ package struct ImageMounts: Sendable {
         guard parts.count == 1, let files = parts.first else {
             throw VolumeError("image \(image) consists of \(parts.count) file systems")
         }
-        try await PatientThread.run("mount", path) {
+        try await TimedFileOperation.run("mount", path) {
             try Self.turn.withLock { _ throws(FileError) in
                 try Files.makeDirectory(path)
                 if try !Files.mountPoints(below: directory(uid)).contains(path) {

@@ -33,7 +33,7 @@ struct LocalDevice: Sendable {
 
     /// Resolves a path to a block device. Returns nil if it is any other kind of file.
     static func find(_ path: String) async throws -> String? {
-        try await PatientThread.run("stat", path) {
+        try await TimedFileOperation.run("stat", path) {
             path.hasPrefix("/") && Files.status(path)?.isKind(S_IFBLK) == true ? Files.realPath(path) : nil
         }
     }
@@ -106,7 +106,7 @@ extension LocalDevice {
 
     /// Whether the device is mounted, or held by RAID, LVM or a program.
     private func isInUse() async throws -> Bool {
-        try await PatientThread.run("open", device) {
+        try await TimedFileOperation.run("open", device) {
             let file = open(device, O_RDONLY | O_EXCL | O_CLOEXEC)
             guard file >= 0 || errno == EBUSY else { throw FileError("open", device) }
             if file >= 0 { close(file) }
@@ -129,7 +129,7 @@ extension LocalDevice {
     }
 
     private func slice(at start: Int) async throws -> Slice {
-        try await PatientThread.run("read", device) {
+        try await TimedFileOperation.run("read", device) {
             let file = open(device, O_RDONLY | O_CLOEXEC)
             guard file >= 0 else { throw FileError("open", device) }
             defer { close(file) }

@@ -98,14 +98,14 @@ package final class LocalVolumeKeeper: Sendable {
                 logger.debug("a volume waits for its pods", metadata: ["volume": "\(name)", "pods": "\(users)"])
                 return false
             }
-            try await PatientThread.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }
+            try await TimedFileOperation.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }
             logger.info("volume removed", metadata: ["volume": "\(name)"])
             return true
         } catch let error as VolumeError {
-            logger.warning("a volume is not removed", metadata: ["error": "\(error.message)"])
+            logger.warning("failed to remove a volume", metadata: ["error": "\(error.message)"])
             return true
         } catch {
-            logger.warning("a volume is not removed", metadata: ["volume": "\(name)", "error": "\(error)"])
+            logger.warning("failed to remove a volume", metadata: ["volume": "\(name)", "error": "\(error)"])
             return false
         }
     }

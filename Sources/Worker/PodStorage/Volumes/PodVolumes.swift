@@ -184,7 +184,7 @@ package struct PodVolumes: Sendable {
 
     /// Validates a hostPath and returns it. It runs on a separate thread, because a network file system may hang.
     static func checked(_ host: JSON) async throws -> String {
-        try await PatientThread.run("stat", host["path"]?.string ?? "") { try hostPath(host) }
+        try await TimedFileOperation.run("stat", host["path"]?.string ?? "") { try hostPath(host) }
     }
 
     static func hostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {

@@ -7,7 +7,7 @@ import NodeHost
 
 struct FirewallAgent {
     /// The interval between checks. They are repeated because reloading a firewall can remove rules.
-    static let lookEvery: Duration = .seconds(60)
+    static let checkInterval: Duration = .seconds(60)
     /// While the rules are unchanged, probe packets are sent only at every this many checks. They are still needed,
     /// because the contents of sets can change without any rule changing.
     private static let looksMax = 10
@@ -33,14 +33,16 @@ struct FirewallAgent {
             for (i, check) in checks.enumerated() {
                 let memory = memories[i]
                 do {
-                    memories[i] = try await PatientThread.run("look at", "the firewall") { try look(check, memory) }
+                    memories[i] = try await TimedFileOperation.run("look at", "the firewall") {
+                        try look(check, memory)
+                    }
                 } catch {
                     let text = "it is not known whether the firewall passes packets of pods: \(error)"
                     if memory.told != text { logger.warning("\(text)") }
                     memories[i] = Memory(told: text)
                 }
             }
-            do { try await Task.sleep(for: Self.lookEvery) } catch { return }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
         }
     }
 

@@ -12,25 +12,25 @@ import Network
 package struct Renewal: Sendable {
     package typealias Time = ContinuousClock.Instant
     /// The interval between checks of a certificate that is not due for renewal.
-    static let lookEvery: Duration = .seconds(30)
+    static let checkInterval: Duration = .seconds(30)
     /// The interval between checks of an undecided request, and the pause after the first failure.
     static let pauseMin: Duration = .seconds(60)
     /// The maximum back-off after an error (`silence`) and after a denied request (`refusal`).
     private static let pausesMax: (silence: Duration, refusal: Duration) = (.seconds(600), .seconds(3600))
-    private static let tellEvery: Duration = .seconds(3600)
+    private static let reportInterval: Duration = .seconds(3600)
 
     let purpose: SigningRequest.Purpose
     /// The request that was posted and was still undecided when last seen.
     fileprivate var posted: PostedRequest?
     private var failures = 0
     package private(set) var nextAt: Time?
-    private var tellAt: Time?
+    private var nextReportAt: Time?
 
     package init(_ purpose: SigningRequest.Purpose) { self.purpose = purpose }
 
     fileprivate mutating func rest(from now: Time) {
         self = Renewal(purpose)
-        nextAt = now + Self.lookEvery
+        nextAt = now + Self.checkInterval
     }
 
     fileprivate mutating func wait(from now: Time) { nextAt = now + Self.pauseMin }
@@ -42,10 +42,10 @@ package struct Renewal: Sendable {
         failures += 1
     }
 
-    /// Whether a problem may be reported again; at most once per `tellEvery`.
-    fileprivate mutating func mayTell(at now: Time) -> Bool {
-        if let tellAt, now < tellAt { return false }
-        tellAt = now + Self.tellEvery
+    /// Whether a problem may be reported again; at most once per `reportInterval`.
+    fileprivate mutating func mayReport(at now: Time) -> Bool {
+        if let nextReportAt, now < nextReportAt { return false }
+        nextReportAt = now + Self.reportInterval
         return true
     }
 }
@@ -152,9 +152,9 @@ package struct CertificateRotation: Sendable {
         }
     }
 
-    /// Reports a problem as a log line and as an event on the Node, at most once per `tellEvery`.
+    /// Reports a problem as a log line and as an event on the Node, at most once per `reportInterval`.
     private func tell(_ renewal: inout Renewal, _ now: Renewal.Time, _ problem: String) {
-        guard renewal.mayTell(at: now) else { return }
+        guard renewal.mayReport(at: now) else { return }
         let name = renewal.purpose == .serving ? "serving" : "client"
         let message = "The kubelet's \(name) certificate is not renewed: \(problem)"
         logger.warning("\(message)")

@@ -11,7 +11,7 @@ package final class KeyFollower: Sendable {
     /// How long after old tokens were dropped all pods have new ones. Volumes are refreshed every minute.
     static let tokensSettleIn: Duration = .seconds(90)
     /// The interval between checks of the Node, which may have been recreated.
-    static let lookEvery: Duration = .seconds(600)
+    static let checkInterval: Duration = .seconds(600)
 
     private struct State {
         /// When a token that was signed with an old key was last dropped.
@@ -95,7 +95,7 @@ package final class KeyFollower: Sendable {
 
     private func tell(_ keys: NodeKeys, _ now: Time) async throws(StatusError) {
         let isKnown = state.withLock { state in
-            state.told == keys && state.toldAt.map { now - $0 < Self.lookEvery } == true
+            state.told == keys && state.toldAt.map { now - $0 < Self.checkInterval } == true
         }
         if isKnown { return }
         let found = try await client.get(.nodes, namespace: nil, name: node)

@@ -4,7 +4,7 @@ import Glibc
 import Logging
 
 package struct KeptProcess: Sendable {
-    private static let lookEvery: Duration = .milliseconds(500)
+    private static let checkInterval: Duration = .milliseconds(500)
     private static let endSecondsMax = 5
 
     private let name: String
@@ -35,7 +35,7 @@ package struct KeptProcess: Sendable {
             if child == nil, process.pid == nil {
                 do { child = try start() } catch { logger.error("the \(name) does not start: \(error)") }
             }
-            do { try await Task.sleep(for: Self.lookEvery) } catch { return }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
         }
     }
 

@@ -12,7 +12,7 @@ package struct MachineSettings: Sendable {
     }
 
     /// A sysctl, the value to set, and a test for whether its current value is already acceptable.
-    private struct Wish {
+    private struct DesiredSetting {
         var name: String
         var value: Int
         var isEnough: @Sendable (Int) -> Bool
@@ -32,37 +32,37 @@ package struct MachineSettings: Sendable {
         (self.folder, self.processors) = (folder, processors)
     }
 
-    private var wishes: [Wish] {
+    private var desiredSettings: [DesiredSetting] {
         let connections = max(Self.connectionsMin, Self.connectionsOfProcessor * processors)
         return [
             // Allow overcommitting memory: Redis and others fork to write their backups.
-            Wish(name: "vm/overcommit_memory", value: 1) { $0 == 1 },
+            DesiredSetting(name: "vm/overcommit_memory", value: 1) { $0 == 1 },
             // Running out of memory kills a process, not the machine.
-            Wish(name: "vm/panic_on_oom", value: 0) { $0 == 0 },
+            DesiredSetting(name: "vm/panic_on_oom", value: 0) { $0 == 0 },
             // Reboot after a kernel panic, while the pods restart elsewhere. A negative value reboots at once.
-            Wish(name: "kernel/panic", value: 10) { $0 != 0 },
-            Wish(name: "kernel/panic_on_oops", value: 1) { $0 == 1 },
+            DesiredSetting(name: "kernel/panic", value: 10) { $0 != 0 },
+            DesiredSetting(name: "kernel/panic_on_oops", value: 1) { $0 == 1 },
             // Raise the keyring quotas, because each container gets its own session key.
-            Wish(name: "kernel/keys/root_maxkeys", value: 1_000_000) { $0 >= 1_000_000 },
-            Wish(name: "kernel/keys/root_maxbytes", value: 25_000_000) { $0 >= 25_000_000 },
-            Wish(name: "net/netfilter/nf_conntrack_max", value: connections) { $0 >= connections }
+            DesiredSetting(name: "kernel/keys/root_maxkeys", value: 1_000_000) { $0 >= 1_000_000 },
+            DesiredSetting(name: "kernel/keys/root_maxbytes", value: 25_000_000) { $0 >= 25_000_000 },
+            DesiredSetting(name: "net/netfilter/nf_conntrack_max", value: connections) { $0 >= connections }
         ]
     }
 
     /// Applies the settings according to `rule`. Only `require` throws; with `set`, failures are just logged.
     package func apply(_ rule: Rule, _ logger: Logger) throws(WorkerError) {
         var missing: [String] = []
-        for wish in wishes {
-            let setting = KernelSetting(wish.name, in: folder)
+        for desired in desiredSettings {
+            let setting = KernelSetting(desired.name, in: folder)
             // Skip settings that this kernel does not have.
-            guard let value = setting.value, !wish.isEnough(value) else { continue }
-            let words = "\(wish.name.replacing("/", with: "."))=\(wish.value)"
+            guard let value = setting.value, !desired.isEnough(value) else { continue }
+            let words = "\(desired.name.replacing("/", with: "."))=\(desired.value)"
             guard rule == .set else {
                 missing.append(words)
                 continue
             }
             do throws(FileError) {
-                try setting.set(wish.value)
+                try setting.set(desired.value)
                 logger.info("kernel setting: \(words), before \(value)")
             } catch { logger.warning("kernel setting: \(words) is not made: \(error)") }
         }

@@ -89,7 +89,7 @@ private struct AutoscalerRound {
 
     private func outcomes(_ target: ScaleTarget) async -> Result<[MetricOutcome], SelectionFault> {
         let sources = (autoscaler["spec", "metrics"]?.elements ?? []).compactMap { MetricSource($0) }
-        var judge = MetricJudge(target, pods: [], behavior: autoscaler["spec", "behavior"], now: leader.now())
+        var judge = MetricEvaluator(target, pods: [], behavior: autoscaler["spec", "behavior"], now: leader.now())
         do throws(SelectionFault) {
             remember(try PodSelection.selector(of: target))
             let options = ListOptions(labelSelector: target.selector)
@@ -98,10 +98,10 @@ private struct AutoscalerRound {
                 pods = try await leader.client.list(.pods, namespace: autoscaler.namespace, options).items
             } catch {
                 let text = "unable to get pods while calculating replica count: \(error.message)"
-                return .success(sources.map { judge.outcome($0, .failure(MetricJudge.Failure(message: text))) })
+                return .success(sources.map { judge.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
             }
             try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors)
-            judge = MetricJudge(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now())
+            judge = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now())
         } catch {
             return .failure(error)
         }

@@ -5,7 +5,7 @@ import Glibc
 import Synchronization
 import System
 
-package enum PatientThread {
+package enum TimedFileOperation {
     /// The limit on concurrent operations, including hung ones. Beyond it, new operations fail with EAGAIN.
     static let threadsMax = 64
     package static let secondsMax: Int64 = 110

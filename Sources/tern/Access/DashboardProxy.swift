@@ -5,7 +5,7 @@ import NIOCore
 import NetHTTP
 import Operations
 
-struct DashboardDoor: HTTPService {
+struct DashboardProxy: HTTPService {
     private static let passedOn = ["accept"]
     private static let passedBack = [
         "content-type", "cache-control", "content-security-policy", "x-content-type-options", "referrer-policy",

@@ -34,7 +34,7 @@ package struct MetricOutcome: Sendable {
     }
 }
 
-package struct MetricJudge: Sendable {
+package struct MetricEvaluator: Sendable {
     package typealias Failure = ReplicaCalculator.Failure
     let calculator: ReplicaCalculator
     let running: Int64
