@@ -6,7 +6,7 @@ private let template: JSON = [
     "metadata": ["labels": ["app": "web"]], "spec": ["containers": [["name": "c", "image": "web:1"]]]
 ]
 
-private let daemonSet: JSON = [
+let sampleDaemonSet: JSON = [
     "apiVersion": "apps/v1", "kind": "DaemonSet",
     "metadata": [
         "name": "ds", "namespace": "default", "uid": "s1", "generation": 1,
@@ -31,14 +31,14 @@ struct DaemonSetTests {
     }
 
     @Test func `a daemon set adopts the revision that a deleted set of its name left`() throws {
-        var orphan = try revision(of: daemonSet)
+        var orphan = try revision(of: sampleDaemonSet)
         orphan["metadata", "ownerReferences"] = nil
-        let changes = plan(daemonSet, [], [orphan], []).summaries
-        #expect(changes == ["require daemonsets \(daemonSet.name)", "patch controllerrevisions \(orphan.name)"])
+        let changes = plan(sampleDaemonSet, [], [orphan], []).summaries
+        #expect(changes == ["require daemonsets \(sampleDaemonSet.name)", "patch controllerrevisions \(orphan.name)"])
     }
 
     @Test func `the first round keeps the template as a revision`() throws {
-        let revision = try revision(of: daemonSet)
+        let revision = try revision(of: sampleDaemonSet)
         #expect(revision["revision"] == 1)
         #expect(revision["data", "spec", "template", "$patch"] == "replace")
         #expect(revision.labels["controller-revision-hash"] != nil)
@@ -53,12 +53,12 @@ struct DaemonSetTests {
             default: true
             }
         }
-        #expect(isSorted(try revision(of: daemonSet)["data"] ?? .null))
+        #expect(isSorted(try revision(of: sampleDaemonSet)["data"] ?? .null))
     }
 
     @Test func `each fitting node gets a pod bound to it by affinity`() throws {
         let tainted = node("w3", taints: [["key": "only", "value": "me", "effect": "NoSchedule"]])
-        let changes = plan(daemonSet, [], [try revision(of: daemonSet)], [node("w1"), node("w2"), tainted])
+        let changes = plan(sampleDaemonSet, [], [try revision(of: sampleDaemonSet)], [node("w1"), node("w2"), tainted])
         let pods = changes.created(.pods)
         #expect(pods.map { PodView($0).affinityNode } == ["w1", "w2"])
         #expect(pods[0]["spec", "tolerations"]?.elements.count == 6)
@@ -67,16 +67,16 @@ struct DaemonSetTests {
     }
 
     @Test func `a changed template replaces one pod at a time`() throws {
-        let first = try revision(of: daemonSet)
+        let first = try revision(of: sampleDaemonSet)
         let hash = first.labels["controller-revision-hash"] ?? ""
         let names: [String] = ["w1", "w2"]
         let pods = names.map { name in
             pod(
                 "ds-\(name)", on: name,
                 labels: ["app": "web", "controller-revision-hash": .string(hash), "pod-template-generation": "1"],
-                status: readyStatus("10.0.0.1"), owner: daemonSet)
+                status: readyStatus("10.0.0.1"), owner: sampleDaemonSet)
         }
-        var changed = daemonSet
+        var changed = sampleDaemonSet
         changed["metadata", "generation"] = 2
         changed["metadata", "annotations", "deprecated.daemonset.template.generation"] = "2"
         changed["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
@@ -88,26 +88,26 @@ struct DaemonSetTests {
     }
 
     @Test func `an undone template raises the old revision`() throws {
-        let first = try revision(of: daemonSet)
-        var other = daemonSet
+        let first = try revision(of: sampleDaemonSet)
+        var other = sampleDaemonSet
         other["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
         var second = try revision(of: other)
         second["revision"] = 2
-        let changes = plan(daemonSet, [], [first, second], [])
+        let changes = plan(sampleDaemonSet, [], [first, second], [])
         #expect(changes.updated(.controllerRevisions)?["revision"] == 3)
     }
 
     private func daemon(_ name: String, on node: String, hash: String, status: JSON) -> JSON {
         pod(
             name, on: node, labels: ["app": "web", "controller-revision-hash": .string(hash)], status: status,
-            owner: daemonSet)
+            owner: sampleDaemonSet)
     }
 
     @Test func `a daemon pod that has succeeded goes before another one comes`() throws {
-        let revision = try revision(of: daemonSet)
+        let revision = try revision(of: sampleDaemonSet)
         let hash = revision.labels["controller-revision-hash"] ?? ""
         let done = daemon("ds-a", on: "w1", hash: hash, status: ["phase": "Succeeded"])
-        let summaries = plan(daemonSet, [done], [revision], [node("w1")]).summaries
+        let summaries = plan(sampleDaemonSet, [done], [revision], [node("w1")]).summaries
         #expect(
             summaries.prefix(2) == [
                 "event SucceededDaemonPod: Found succeeded daemon pod default/ds-a on node w1, will try to delete it",
@@ -117,11 +117,11 @@ struct DaemonSetTests {
     }
 
     @Test func `a failed daemon pod is replaced ten seconds after its creation, not before`() throws {
-        let revision = try revision(of: daemonSet)
+        let revision = try revision(of: sampleDaemonSet)
         let hash = revision.labels["controller-revision-hash"] ?? ""
         let failed = daemon("ds-a", on: "w1", hash: hash, status: ["phase": "Failed"])
         func changes(after milliseconds: Int64) -> [Change] {
-            plan(daemonSet, [failed], [revision], [node("w1")], now: epoch + milliseconds)
+            plan(sampleDaemonSet, [failed], [revision], [node("w1")], now: epoch + milliseconds)
         }
         let early = changes(after: 4_000)
         #expect(early.contains(.again(milliseconds: 6_000)))
@@ -131,7 +131,7 @@ struct DaemonSetTests {
     }
 
     @Test func `with a surge the new pod comes beside the old one, which goes when the new one is available`() throws {
-        var set = daemonSet
+        var set = sampleDaemonSet
         set["spec", "updateStrategy", "rollingUpdate"] = ["maxSurge": 1, "maxUnavailable": 0]
         let revision = try revision(of: set)
         let hash = revision.labels["controller-revision-hash"] ?? ""
@@ -149,14 +149,14 @@ struct DaemonSetTests {
     }
 
     @Test func `pods leave a node that they do not tolerate any more`() throws {
-        let revision = try revision(of: daemonSet)
+        let revision = try revision(of: sampleDaemonSet)
         let hash = revision.labels["controller-revision-hash"] ?? ""
         let there = pod(
             "ds-a", on: "w1", labels: ["app": "web", "controller-revision-hash": .string(hash)],
-            status: readyStatus("10.0.0.1"), owner: daemonSet)
+            status: readyStatus("10.0.0.1"), owner: sampleDaemonSet)
         let evicting = node("w1", taints: [["key": "out", "effect": "NoExecute"]])
-        #expect(plan(daemonSet, [there], [revision], [evicting]).summaries.contains("many [delete pods ds-a]"))
+        #expect(plan(sampleDaemonSet, [there], [revision], [evicting]).summaries.contains("many [delete pods ds-a]"))
         let unreachable = node("w1", taints: [["key": "node.kubernetes.io/unreachable", "effect": "NoExecute"]])
-        #expect(!plan(daemonSet, [there], [revision], [unreachable]).summaries.contains { $0.contains("delete") })
+        #expect(!plan(sampleDaemonSet, [there], [revision], [unreachable]).summaries.contains { $0.contains("delete") })
     }
 }

@@ -301,7 +301,7 @@ struct ReplicaSetTests {
             pod("alone", on: "w1", status: readyStatus("10.0.0.1"), owner: object),
             pod("crowded", on: "w2", status: readyStatus("10.0.0.2"), owner: object)
         ]
-        let sibling = pod("other", on: "w2", status: readyStatus("10.0.0.3"), owner: daemonSet)
+        let sibling = pod("other", on: "w2", status: readyStatus("10.0.0.3"), owner: sampleDaemonSet)
         let changes = ReplicaPlan(.replicaSet, object, now: epoch)
             .changes(mine.map { PodView($0) }, siblings: [PodView(sibling)])
         #expect(changes.summaries.first == "many [delete pods crowded]")
