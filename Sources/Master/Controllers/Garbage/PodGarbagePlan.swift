@@ -58,7 +58,7 @@ package struct PodGarbagePlan: Sendable {
     }
 }
 
-/// Since when the nodes that pods name have been missing. No I/O.
+/// Since when the nodes that pods name have been missing, by the monotonic clock. No I/O.
 package struct MissingNodes: Sendable {
     package private(set) var since: [String: Int64] = [:]
 
@@ -69,4 +69,7 @@ package struct MissingNodes: Sendable {
         since = since.filter { missing.contains($0.key) }
         for node in missing { since[node] = min(since[node] ?? now, now) }
     }
+
+    /// The same times as the wall clock shows them now, so that a jump of that clock does not shorten the quarantine.
+    package func wallTimes(steady: Int64, wall: Int64) -> [String: Int64] { since.mapValues { wall &- steady &+ $0 } }
 }

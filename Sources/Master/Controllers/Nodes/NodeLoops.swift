@@ -40,12 +40,12 @@ struct NodeLoops: ControllerArea {
         garbage = Loop("pod-garbage-collector", setup, width: 1, seed: { [Self.everything] }) { _, leader in
             let pods = caches.pods.all
             let nodes = caches.nodes.all
-            let now = leader.now()
+            let (now, steady) = (leader.now(), SteadyTime.milliseconds)
             let masters = options.masters()
             let bound = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
             let since = missing.withLock { missing in
-                missing.update(named: Set(bound.map(\.nodeName)), existing: Set(nodes.map(\.name)), now: now)
-                return missing.since
+                missing.update(named: Set(bound.map(\.nodeName)), existing: Set(nodes.map(\.name)), now: steady)
+                return missing.wallTimes(steady: steady, wall: now)
             }
             var plan = PodGarbagePlan()
             plan.finishedMax = options.finishedPodsMax
