@@ -60,7 +60,7 @@ package struct PodGarbagePlan: Sendable {
     }
 }
 
-/// Tracks how long each node has been missing while pods are still bound to it. No I/O.
+/// Tracks how long each node has been missing while pods are still bound to it, by the monotonic clock. No I/O.
 package struct MissingNodes: Sendable {
     package private(set) var since: [String: Int64] = [:]
 
@@ -71,4 +71,7 @@ package struct MissingNodes: Sendable {
         since = since.filter { missing.contains($0.key) }
         for node in missing { since[node] = min(since[node] ?? now, now) }
     }
+
+    /// The same times as the wall clock shows them now, so that a jump of that clock does not shorten the quarantine.
+    package func wallTimes(steady: Int64, wall: Int64) -> [String: Int64] { since.mapValues { wall &- steady &+ $0 } }
 }

@@ -43,12 +43,12 @@ struct NodeLoops: ControllerArea {
             let existing = Set(nodes.map(\.name))
             // A running pod on an existing node is never collected.
             let pods = caches.pods.all { $0.isFinished || $0.isBeingDeleted || !existing.contains($0.nodeName) }
-            let now = leader.now()
+            let (now, steady) = (leader.now(), SteadyTime.milliseconds)
             let masters = options.masters()
             let bound = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
             let since = missing.withLock { missing in
-                missing.update(named: Set(bound.map(\.nodeName)), existing: existing, now: now)
-                return missing.since
+                missing.update(named: Set(bound.map(\.nodeName)), existing: existing, now: steady)
+                return missing.wallTimes(steady: steady, wall: now)
             }
             var plan = PodGarbagePlan()
             plan.finishedMax = options.finishedPodsMax
