@@ -9,7 +9,7 @@ extension RaftCore {
         // A peer that is the only voter in its own log accepts a non-member with a later term. Its log may be an old
         // copy from before the others joined, and as its own leader it would never notice that otherwise.
         guard configuration.allVoters != [id] || message.term <= term else { return stepUnchecked(message) }
-        guard !message.claimsToLead || leader == message.from || !isLoyal else { return }
+        guard !message.claimsToLead || leader == message.from || !hasRecentLeader else { return }
         let before = self
         stepUnchecked(message)
         // A message from a non-member must not set `fault`: roll back.
@@ -42,13 +42,15 @@ extension RaftCore {
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVote:
-            return !isLoyal && isFreeToHelp()
+            return !hasRecentLeader && isFreeToHelp()
         case .preVoteResponse(granted: true):
             return true
         case .vote(_, let isTransfer):
             // A leader transfers only to voters. A transfer vote from any other peer is a late request of a removed
             // voter.
-            guard isTransfer && configuration.isVoter(message.from) || !isLoyal && isFreeToHelp() else { return false }
+            guard isTransfer && configuration.isVoter(message.from) || !hasRecentLeader && isFreeToHelp() else {
+                return false
+            }
             becomeFollower(term: message.term, leader: nil)
         case .append, .heartbeat, .commit, .installSnapshot:
             becomeFollower(term: message.term, leader: message.from)
@@ -62,7 +64,7 @@ extension RaftCore {
     }
 
     /// Leader stickiness: a leader, and a peer that heard from its leader recently, votes for no other candidate.
-    private var isLoyal: Bool {
+    private var hasRecentLeader: Bool {
         switch role {
         case .leader: return true
         case .follower(let state): return state.leader != nil && electionElapsed < settings.electionTicksMin

@@ -20,7 +20,7 @@ import Testing
         for replica in cluster.replicas { try await replica.barrier() }
         let first = try #require(cluster[PeerID(1)])
         try await eventually("the leader has entered it") {
-            await first.enteredMembers().contains { $0.id == PeerID(1) }
+            await first.replicatedMembers().contains { $0.id == PeerID(1) }
         }
         for address in cluster.addresses { await cluster.halt(address.id) }
         // The same steps as `tern member recover`.

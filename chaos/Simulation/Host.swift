@@ -47,7 +47,7 @@ struct Host {
     /// When its clock jumped last.
     var jumpedAt: UInt64?
     /// It has an empty disk, and does not know yet whether it had data before.
-    private(set) var newcomer: Newcomer?
+    private(set) var foundingDecision: FoundingDecision?
     private var waiting: (life: Life, start: Start)?
     /// Its data directory was emptied: it must not take part again under its ID.
     var isEmptied = false
@@ -164,7 +164,7 @@ struct Host {
             isLogDamaged: restored.voteMark != nil || restored.isNewborn,
             state: found.state.map { meet($0, isDamaged: isDamaged, life) })
         if mustAsk(restored) {
-            newcomer = Newcomer(
+            foundingDecision = FoundingDecision(
                 FoundingQuestion(member: id, directory: directory, joins: hasJoined), members: asked(),
                 witness: initial.witness)
             waiting = (life, start)
@@ -244,27 +244,27 @@ struct Host {
             isEmptied = false
             return false
         }
-        return Newcomer.mustAsk(restored, isWitness: isWitness, members: initialMembers.count, joins: hasJoined)
+        return FoundingDecision.mustAsk(restored, isWitness: isWitness, members: initialMembers.count, joins: hasJoined)
     }
 
     mutating func note(_ answer: FoundingAnswer, by peer: PeerID, asked round: Int) {
-        newcomer?.note(answer, by: peer, asked: round)
+        foundingDecision?.note(answer, by: peer, asked: round)
     }
 
     /// Its answer while it has no data itself.
     var answerWithoutData: FoundingAnswer { hasJoined ? .cannotTell : .nothing(directory: directory) }
 
     /// The other members have found it new: it takes part.
-    mutating func endProbation() -> Start? {
-        founders = newcomer?.founders ?? [:]
-        defer { (newcomer, waiting) = (nil, nil) }
+    mutating func endFoundingCheck() -> Start? {
+        founders = foundingDecision?.founders ?? [:]
+        defer { (foundingDecision, waiting) = (nil, nil) }
         life = waiting?.life
         return waiting?.start
     }
 
     /// Another member knows it: its process ends for good.
     mutating func refuse() {
-        (newcomer, waiting, isRefused) = (nil, nil, true)
+        (foundingDecision, waiting, isRefused) = (nil, nil, true)
         _ = disk.crash(survivors: 0)
     }
 
@@ -292,7 +292,7 @@ struct Host {
 
     mutating func remount() {
         guard let kept = shelved else { return }
-        (newcomer, waiting, isRefused) = (nil, nil, false)
+        (foundingDecision, waiting, isRefused) = (nil, nil, false)
         _ = disk.crash(survivors: 0)
         (disk, shelved, isUnmounted) = (kept, nil, false)
         (directory, founders) = shelvedNumbers

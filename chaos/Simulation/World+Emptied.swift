@@ -1,7 +1,7 @@
 // Members with empty data directories. They must not take part again under their old IDs, and cannot tell by
-// themselves: like any member with an empty disk, they ask the others first (`Newcomer`, docs/decisions/0019). A host
-// whose disk is lost is replaced by another machine. On any number of other hosts, even on most of them at once, the
-// directories are only missing for a while, like volumes that were not mounted: no empty cluster may be founded
+// themselves: like any member with an empty disk, they ask the others first (`FoundingDecision`, docs/decisions/0019).
+// A host whose disk is lost is replaced by another machine. On any number of other hosts, even on most of them at once,
+// the directories are only missing for a while, like volumes that were not mounted: no empty cluster may be founded
 // meanwhile. A witness comes back under its ID, and catches up before it counts.
 
 import KVCore
@@ -13,7 +13,7 @@ extension World {
     /// It does not run, does not wait for the others' verdict, and was not refused.
     func mayBoot(_ position: Int) -> Bool {
         let host = hosts[position]
-        return host.life == nil && host.newcomer == nil && !host.isRefused
+        return host.life == nil && host.foundingDecision == nil && !host.isRefused
     }
 }
 
@@ -120,7 +120,7 @@ extension World {
     /// The other members miss a joined host only once it votes.
     private func mayUnmount(_ position: Int) -> Bool {
         let host = hosts[position]
-        guard !host.isWitness, host.newcomer == nil, !host.isRefused else { return false }
+        guard !host.isWitness, host.foundingDecision == nil, !host.isRefused else { return false }
         return host.hasJoined ? isRemovable(host.id) : host.disk.hardState.term > .zero
     }
 
@@ -154,17 +154,17 @@ extension World {
     }
 
     mutating func inquire(_ position: Int, _ life: Int) {
-        guard hosts[position].newcomer != nil, hosts[position].lives == life else { return }
+        guard hosts[position].foundingDecision != nil, hosts[position].lives == life else { return }
         askOthers(position)
         schedule(.inquire(host: position, life: life), after: 25_000, 100_000)
     }
 
     private mutating func askOthers(_ position: Int) {
-        guard let newcomer = hosts[position].newcomer else { return }
+        guard let foundingDecision = hosts[position].foundingDecision else { return }
         for other in hosts.indices where other != position && (other < plan.voters || hosts[position].hasJoined) {
             let inquiry = Inquiry(
-                host: position, life: hosts[position].lives, other: other, question: newcomer.question,
-                round: newcomer.round)
+                host: position, life: hosts[position].lives, other: other, question: foundingDecision.question,
+                round: foundingDecision.round)
             pass(.asked(inquiry), from: position, to: other)
         }
     }
@@ -178,7 +178,8 @@ extension World {
     /// Answers as the shell does. A witness cannot tell.
     mutating func hear(_ inquiry: Inquiry) -> Int? {
         let position = inquiry.other, host = hosts[position]
-        guard host.life != nil || host.newcomer != nil, !host.isWitness, !isPaused(position, .asked(inquiry)) else {
+        guard host.life != nil || host.foundingDecision != nil, !host.isWitness, !isPaused(position, .asked(inquiry))
+        else {
             return nil
         }
         guard let life = host.life else {
@@ -207,15 +208,17 @@ extension World {
 
     mutating func take(_ inquiry: Inquiry, _ answer: FoundingAnswer) -> Int? {
         let position = inquiry.host
-        guard let newcomer = hosts[position].newcomer, hosts[position].lives == inquiry.life else { return nil }
+        guard let foundingDecision = hosts[position].foundingDecision, hosts[position].lives == inquiry.life else {
+            return nil
+        }
         let peer = hosts[position].hasJoined ? hosts[inquiry.other].id : PeerID(UInt64(inquiry.other) + 1)
         hosts[position].note(answer, by: peer, asked: inquiry.round)
-        switch hosts[position].newcomer?.verdict {
+        switch hosts[position].foundingDecision?.verdict {
         case .isNew?: takePart(position)
         case .tookPart?: refuse(position)
         case .open?, nil:
             // The second round of questions begins at once.
-            if hosts[position].newcomer?.round != newcomer.round { askOthers(position) }
+            if hosts[position].foundingDecision?.round != foundingDecision.round { askOthers(position) }
             return nil
         }
         return position
@@ -226,7 +229,7 @@ extension World {
         if hosts[position].isWithoutDisk, planted != .foundsByMajority {
             fail("host \(hosts[position].id): lost its data, and is taken for new")
         }
-        guard let start = hosts[position].endProbation() else { return }
+        guard let start = hosts[position].endFoundingCheck() else { return }
         report.count(.firstStarts)
         began(position, start)
     }

@@ -209,7 +209,7 @@ extension World {
     mutating func upgrade(_ position: Int) {
         let isNewest = hosts[position].understands >= Simulation.newestVersion
         // A process that still asks whether it is new keeps its program.
-        guard !isNewest || chance(120), hosts[position].newcomer == nil else { return }
+        guard !isNewest || chance(120), hosts[position].foundingDecision == nil else { return }
         if !isNewest { report.count(.upgrades) }
         hosts[position].understands = isNewest ? EntryFormat.oldest : Simulation.newestVersion
         crash(position, isPowerCut: false)

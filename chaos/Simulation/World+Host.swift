@@ -56,7 +56,7 @@ extension World {
                 seed: seed, now: now, isStruck: isStruck, isStateLate: plan.readingMax > 0)
             guard let start else { return endAtStart(position) }
             if hosts[position].settings.leaseReads != leases { report.count(.leaseSwitches) }
-            if hosts[position].newcomer != nil { prove(position) } else { began(position, start) }
+            if hosts[position].foundingDecision != nil { prove(position) } else { began(position, start) }
         } catch { fail("host \(hosts[position].id) cannot start: \(error)") }
     }
 

@@ -105,7 +105,7 @@ extension World {
             hosts[leader].life.map { $0.raft.configurationIndex <= $0.raft.commitIndex } ?? false
         }
         // A process that still asks whether it is new is left alone.
-        guard isStranger, isSettled, hosts[position].newcomer == nil, !hosts[position].isWithoutDisk,
+        guard isStranger, isSettled, hosts[position].foundingDecision == nil, !hosts[position].isWithoutDisk,
             !leaders.contains(position), id.rawValue < 900
         else {
             return

@@ -7,13 +7,13 @@ import Raft
 /// Tracks which members are low on disk space, as far as this member knows.
 struct DiskShortage: Sendable {
     /// The interval at which a report of low space is repeated.
-    static let tellMilliseconds: Int64 = 1000
+    static let reportIntervalMilliseconds: Int64 = 1000
     /// The time for which a report stays valid.
-    static let freshMilliseconds = 3 * tellMilliseconds
+    static let freshMilliseconds = 3 * reportIntervalMilliseconds
     /// The time between two attempts to transfer leadership because of low space.
     static let handOverMilliseconds: Int64 = 5000
     /// How long a leader waits before it transfers leadership, so that other members can report low space first.
-    static let hearMilliseconds = 2 * tellMilliseconds
+    static let hearMilliseconds = 2 * reportIntervalMilliseconds
     /// Whether this member's own disk is low on space.
     var isLow = false
     /// On the leader: the other members that are low on space, and when their reports expire.
@@ -65,15 +65,17 @@ extension ReplicaCore {
     /// Sends the reports on disk space; called on each tick. A follower reports to the leader every second while its
     /// disk is low, and once more when it has space again. In the same way the leader tells all members whether to
     /// refuse growth.
-    mutating func tellRoom() {
+    mutating func reportDiskSpace() {
         guard let leader = raft.leader else { return }
         let isLeading = leader == id, message: Bool = isLeading ? isShortOfRoom : shortage.isLow
         if isLeading {
             shortage.refusesUntil = .min
             handOverForRoom()
         }
-        let isNews = message != shortage.told
-        guard isNews || (message && now - shortage.toldAt >= DiskShortage.tellMilliseconds) else { return }
+        let hasChanged = message != shortage.told
+        guard hasChanged || (message && now - shortage.toldAt >= DiskShortage.reportIntervalMilliseconds) else {
+            return
+        }
         (shortage.told, shortage.toldAt) = (message, now)
         guard isLeading else { return output.messages.append(Envelope(to: leader, .diskLow(message))) }
         for peer in raft.configuration.withData.peers where peer != id {
@@ -102,7 +104,7 @@ extension ReplicaCore {
         guard let best = able.max(by: { ($0.match, $1.id) < ($1.match, $0.id) }) else { return }
         shortage.nextHandOver = now + DiskShortage.handOverMilliseconds
         do throws(TransferRefusal) { try raft.transferLeadership(to: best.id) } catch {
-            shortage.nextHandOver = now + DiskShortage.tellMilliseconds
+            shortage.nextHandOver = now + DiskShortage.reportIntervalMilliseconds
         }
     }
 }

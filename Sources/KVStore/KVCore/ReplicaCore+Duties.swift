@@ -61,7 +61,7 @@ extension ReplicaCore {
         let stamp = duties.stamp(state.logTime, now: now)
         endLeases(stamp)
         endSessions(stamp)
-        tellTime(stamp)
+        recordLogTime(stamp)
         compareStates()
         compactHistory()
         enterMembers()
@@ -87,7 +87,7 @@ extension ReplicaCore {
     }
 
     /// While leases exist, records log time in the log regularly, so that a new leader resumes close to this value.
-    private mutating func tellTime(_ stamp: Int64) {
+    private mutating func recordLogTime(_ stamp: Int64) {
         guard now >= duties.nextTime else { return }
         duties.nextTime = now + LeaderDuties.timeMilliseconds
         if !state.leases.leases.isEmpty, stamp - state.logTime >= LeaderDuties.timeMilliseconds / 2 {

@@ -349,9 +349,9 @@ package struct ReplicaCore: Sendable {
         tickSnapshots()
         askForState()
         askForComparison()
-        tellVersion()
-        tellRoom()
-        tellTroubles()
+        reportVersion()
+        reportDiskSpace()
+        reportTroubles()
     }
 
     /// Reports only the clock. Call it before `receive`, so that a lease promise that the message asks for counts from

@@ -27,8 +27,8 @@ package struct StateTroubles: Hashable, Sendable {
 
 /// Reports of wrong states.
 struct TroubleReports: Sendable {
-    static let tellMilliseconds: Int64 = 1000
-    static let freshMilliseconds = 3 * tellMilliseconds
+    static let reportIntervalMilliseconds: Int64 = 1000
+    static let freshMilliseconds = 3 * reportIntervalMilliseconds
     /// On the leader: the members that reported their own state as wrong, and when each report expires.
     private var others: [PeerID: Int64] = [:]
     /// On a follower: the leader's latest report.
@@ -73,12 +73,14 @@ extension ReplicaCore {
 
     /// Sends the reports on wrong states; called on each tick. A follower reports to the leader every second while its
     /// state is wrong, and once more when it is repaired. The leader reports to all members in the same way.
-    mutating func tellTroubles() {
+    mutating func reportTroubles() {
         guard let leader = raft.leader else { return }
         let isLeading = leader == id
         let news = isLeading ? stateTroubles : StateTroubles(wrong: isQuarantined ? [id] : [])
-        let isNews = news != troubles.told
-        guard isNews || (!news.isEmpty && now - troubles.toldAt >= TroubleReports.tellMilliseconds) else { return }
+        let hasChanged = news != troubles.told
+        guard hasChanged || (!news.isEmpty && now - troubles.toldAt >= TroubleReports.reportIntervalMilliseconds) else {
+            return
+        }
         (troubles.told, troubles.toldAt) = (news, now)
         for peer in isLeading ? raft.configuration.withData.peers : [leader] where peer != id {
             output.messages.append(Envelope(to: peer, .stateTroubles(news)))

@@ -63,7 +63,7 @@ extension ReplicaCore {
     }
 
     /// Reports the version to the leader, repeatedly, because messages may be lost.
-    mutating func tellVersion() {
+    mutating func reportVersion() {
         guard let leader = raft.leader, leader != id, versions.wanted > state.clusterVersion,
             versions.toldAt == .min || now - versions.toldAt >= Self.versionMilliseconds
         else { return }

@@ -46,14 +46,14 @@ final class EtcdWatchStream: Sendable {
             return nextID
         }
 
-        mutating func begin(_ wished: Int64) -> Result<Ticket, Refusal> {
-            guard watches[wished] == nil || wished == 0 else {
+        mutating func begin(_ requestedID: Int64) -> Result<Ticket, Refusal> {
+            guard watches[requestedID] == nil || requestedID == 0 else {
                 return .failure(Refusal(reason: EtcdStatus.duplicateWatch))
             }
             guard watches.count < EtcdWatchStream.watchesMax else {
                 return .failure(Refusal(reason: EtcdStatus.fullStream))
             }
-            let id = wished != 0 ? wished : freeID()
+            let id = requestedID != 0 ? requestedID : freeID()
             lastSerial += 1
             watches[id] = Watch(serial: lastSerial)
             return .success(Ticket(id: id, serial: lastSerial))
@@ -93,7 +93,7 @@ final class EtcdWatchStream: Sendable {
 
     private func receive(_ message: [UInt8]) throws(GRPCStatus) {
         switch try EtcdWatchRequest(message) {
-        case .create(let wish): admit(wish)
+        case .create(let creation): admit(creation)
         case .cancel(let id): cancel(id)
         case .progress: progress()
         case nil: return
@@ -106,13 +106,13 @@ final class EtcdWatchStream: Sendable {
 extension EtcdWatchStream {
     /// Creates the watch if the client may read its range. Later requests wait while a refusal is checked again, so
     /// that the answers keep their order.
-    private func admit(_ wish: EtcdWatchRequest.Create) {
-        guard let record = service.replica.auth, record.isEnforced else { return create(wish) }
-        let need = AuthNeed(reads: [wish.range])
+    private func admit(_ creation: EtcdWatchRequest.Create) {
+        guard let record = service.replica.auth, record.isEnforced else { return create(creation) }
+        let need = AuthNeed(reads: [creation.range])
         let ignoresAge = wasPermitted.load(ordering: .relaxed)
         guard service.refusal(call, need, record, ignoresAge: ignoresAge) != nil else {
             wasPermitted.store(true, ordering: .relaxed)
-            return create(wish)
+            return create(creation)
         }
         call.pauseReading()
         service.replica.barrier { [self] result in
@@ -122,17 +122,17 @@ extension EtcdWatchStream {
                     refuse(EtcdStatus.watchReason(refused))
                 } else {
                     wasPermitted.store(true, ordering: .relaxed)
-                    create(wish)
+                    create(creation)
                 }
                 call.onWritable { [call] in call.resumeReading() }
             }
         }
     }
 
-    private func create(_ wish: EtcdWatchRequest.Create) {
-        guard !wish.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
+    private func create(_ creation: EtcdWatchRequest.Create) {
+        guard !creation.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
         let ticket: Ticket
-        switch state.withLock({ $0.begin(wish.id) }) {
+        switch state.withLock({ $0.begin(creation.id) }) {
         case .success(let begun): ticket = begun
         case .failure(let refusal): return refuse(refusal.reason)
         }
@@ -142,9 +142,9 @@ extension EtcdWatchStream {
             ProtobufWriter.response(service.header(present)) {
                 $0.int64(2, ticket.id); $0.bool(3, true)
             })
-        let after = wish.start > 0 ? Revision(wish.start - 1) : present
-        let watch = service.replica.watch(wish.range, after: after, isWritable: { [call] in call.isWritable }) {
-            [self] in deliver($0, ticket, wish)
+        let after = creation.start > 0 ? Revision(creation.start - 1) : present
+        let watch = service.replica.watch(creation.range, after: after, isWritable: { [call] in call.isWritable }) {
+            [self] in deliver($0, ticket, creation)
         }
         let isWanted = state.withLock { state in
             guard !state.isClosed, state.isOpen(ticket) else { return false }
@@ -153,7 +153,7 @@ extension EtcdWatchStream {
         }
         if !isWanted { return service.replica.cancel(watch) }
         // A watch from a future revision has no deliveries at first: it is synced once the replica has registered it.
-        if wish.start > present.rawValue { service.replica.afterInputs { [self] in synced(ticket) } }
+        if creation.start > present.rawValue { service.replica.afterInputs { [self] in synced(ticket) } }
     }
 
     private func refuse(_ reason: String) {
@@ -220,17 +220,17 @@ extension EtcdWatchStream {
 // MARK: Deliveries
 
 extension EtcdWatchStream {
-    private func deliver(_ delivery: WatchDelivery, _ ticket: Ticket, _ wish: EtcdWatchRequest.Create) {
+    private func deliver(_ delivery: WatchDelivery, _ ticket: Ticket, _ creation: EtcdWatchRequest.Create) {
         switch delivery {
         case .events(let revision, let all):
-            let events = wish.wantsAll ? all : all.filter { $0.kind == .put ? !wish.noPut : !wish.noDelete }
+            let events = creation.wantsAll ? all : all.filter { $0.kind == .put ? !creation.noPut : !creation.noDelete }
             guard !events.isEmpty else { return }
-            guard isStillPermitted(ticket, wish) else { return call.finish(EtcdStatus.permissionEnded) }
+            guard isStillPermitted(ticket, creation) else { return call.finish(EtcdStatus.permissionEnded) }
             guard call.pendingBytes < Self.backlogBytesMax else { return call.finish(EtcdStatus.slowWatcher) }
-            send(events, revision, ticket, wish)
+            send(events, revision, ticket, creation)
         case .progress(let revision):
             synced(ticket)
-            guard wish.wantsProgress else { return }
+            guard creation.wantsProgress else { return }
             let message = ProtobufWriter.response(service.header(revision)) { $0.int64(2, ticket.id) }
             whileOpen(ticket) { call.send(message) }
         case .compacted(let revision): end(ticket, EtcdStatus.compacted.message, compacted: revision)
@@ -243,12 +243,12 @@ extension EtcdWatchStream {
     }
 
     /// Checks the watch again if users or roles have changed since its last delivery.
-    private func isStillPermitted(_ ticket: Ticket, _ wish: EtcdWatchRequest.Create) -> Bool {
+    private func isStillPermitted(_ ticket: Ticket, _ creation: EtcdWatchRequest.Create) -> Bool {
         guard service.users != nil, let record = service.replica.auth, record.isEnforced else { return true }
         guard state.withLock({ $0.isOpen(ticket) && $0.watches[ticket.id]?.auth != record.version }) else {
             return true
         }
-        guard service.refusal(call, AuthNeed(reads: [wish.range]), record, ignoresAge: true) == nil else {
+        guard service.refusal(call, AuthNeed(reads: [creation.range]), record, ignoresAge: true) == nil else {
             return false
         }
         whileOpen(ticket) { state in state.watches[ticket.id]?.auth = record.version }
@@ -289,19 +289,22 @@ extension EtcdWatchStream {
 
     /// Sends one response, whose bytes are shared by all watches with the same events; or several fragments, if it is
     /// large and the client wants that.
-    private func send(_ events: [KVEvent], _ revision: Revision, _ ticket: Ticket, _ wish: EtcdWatchRequest.Create) {
-        let bytes = service.eventBytes.response(events, withPrevious: wish.wantsPrevious) { service.header(revision) }
-        guard wish.wantsFragments, bytes.count > fragmentBytesMax else {
+    private func send(_ events: [KVEvent], _ revision: Revision, _ ticket: Ticket, _ creation: EtcdWatchRequest.Create)
+    {
+        let bytes = service.eventBytes.response(events, withPrevious: creation.wantsPrevious) {
+            service.header(revision)
+        }
+        guard creation.wantsFragments, bytes.count > fragmentBytesMax else {
             return whileOpen(ticket) { call.send(bytes, field: 2, ticket.id) }
         }
         let header = service.header(revision)
         var start = 0
         while start < events.count {
-            let end = fragment(of: events, from: start, wish)
+            let end = fragment(of: events, from: start, creation)
             let part = ProtobufWriter.response(header) { writer in
                 writer.int64(2, ticket.id)
                 writer.bool(7, end < events.count)
-                for event in events[start..<end] { writer.event(11, event, withPrevious: wish.wantsPrevious) }
+                for event in events[start..<end] { writer.event(11, event, withPrevious: creation.wantsPrevious) }
             }
             whileOpen(ticket) { call.send(part) }
             start = end
@@ -310,11 +313,11 @@ extension EtcdWatchStream {
 
     private var fragmentBytesMax: Int { service.configuration.requestBytesMax }
 
-    private func fragment(of events: [KVEvent], from start: Int, _ wish: EtcdWatchRequest.Create) -> Int {
+    private func fragment(of events: [KVEvent], from start: Int, _ creation: EtcdWatchRequest.Create) -> Int {
         var end = start
         var bytes = 0
         while end < events.count {
-            bytes += events[end].current.bytes + (wish.wantsPrevious ? events[end].previous?.bytes ?? 0 : 0)
+            bytes += events[end].current.bytes + (creation.wantsPrevious ? events[end].previous?.bytes ?? 0 : 0)
             if end > start, bytes > fragmentBytesMax { break }
             end += 1
         }

@@ -30,14 +30,14 @@ package struct DiskRoom: Sendable {
     static let bytesMinDefault = 256 << 20
     private static let partDefault = 20
     /// The configured threshold in bytes. 0 selects the default; a negative value disables the check.
-    let wish: Int
+    let configuredBytes: Int
     package private(set) var isLow = false
 
-    package init(_ wish: Int) { self.wish = wish }
+    package init(_ configuredBytes: Int) { self.configuredBytes = configuredBytes }
 
     /// Returns the threshold in bytes for this file system; 0 if the check is disabled.
     package func bytesMin(of space: DiskSpace) -> Int {
-        if wish != 0 { return max(0, wish) }
+        if configuredBytes != 0 { return max(0, configuredBytes) }
         return min(Self.bytesMinDefault, space.totalBytes / Self.partDefault)
     }
 

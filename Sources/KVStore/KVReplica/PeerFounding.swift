@@ -1,5 +1,5 @@
 // The peer-port request by which a member with an empty disk asks whether it may start, and its responses (see
-// `Newcomer`). Older versions refuse it; they are sent the older request, `PeerInquiry`, instead.
+// `FoundingDecision`). Older versions refuse it; they are sent the older request, `PeerInquiry`, instead.
 import KVCore
 import NIOCore
 import Raft

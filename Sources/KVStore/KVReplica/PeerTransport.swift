@@ -152,11 +152,11 @@ final class PeerTransport: @unchecked Sendable {
         }
     }
 
-    private func answer(_ wish: PeerReentry, _ channel: any Channel) throws {
-        guard wish.cluster == configuration.configuredClusterID else {
+    private func answer(_ reentryRequest: PeerReentry, _ channel: any Channel) throws {
+        guard reentryRequest.cluster == configuration.configuredClusterID else {
             throw PeerProtocolError.notForUs("a member of another cluster asks for a new ID")
         }
-        events.reentry(wish) { answer in
+        events.reentry(reentryRequest) { answer in
             channel.writeAndFlush(PeerLookup.frame(answer.encode())).whenComplete { _ in channel.close(promise: nil) }
         }
     }

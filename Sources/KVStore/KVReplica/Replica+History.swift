@@ -113,12 +113,12 @@ extension Replica {
             let floor = loop.published.withLock { $0.snapshot.windowFloor }
             if next >= floor {
                 if await join(id, range, after: next, deliver) { return nil }
-                if loop.isEndedOutside { return .ended(.stopped) }
+                if loop.isMailboxClosed { return .ended(.stopped) }
                 continue
             }
             let read = await read(id, range, after: next, through: floor)
             guard isReplaying(id) else { return nil }
-            guard case .success(let found) = read else { return .ended(loop.isEndedOutside ? .stopped : .unreadable) }
+            guard case .success(let found) = read else { return .ended(loop.isMailboxClosed ? .stopped : .unreadable) }
             guard let piece = found else {
                 lagRounds += 1
                 if next.next < view().compactRevision { return .compacted(view().compactRevision) }

@@ -9,7 +9,7 @@ extension Replica {
     /// Publishes this member's name and client URLs, and promotes a temporary learner. Retries until that has succeeded
     /// or the replica ends.
     package func settleIn(clientURLs: [String]) async {
-        while !loop.isEndedOutside {
+        while !loop.isMailboxClosed {
             if await isUpToDate(), await hasSettled(clientURLs) { return }
             do { try await Task.sleep(for: .milliseconds(50)) } catch { return }
         }

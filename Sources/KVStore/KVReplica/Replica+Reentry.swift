@@ -51,12 +51,12 @@ extension Replica {
             members that still have their disks. If there are none, stop \(configuration.name) and run there: tern \
             member recover --data-dir \(configuration.dataDirectory) --name \(configuration.name)
             """
-        let isNews = complainedAt.withLock { last in
+        let shouldLog = complainedAt.withLock { last in
             guard last.map({ ContinuousClock.now - $0 >= .seconds(60) }) ?? true else { return false }
             last = .now
             return true
         }
-        if isNews { configuration.logger.critical("no majority is left", metadata: ["what to do": "\(why)"]) }
+        if shouldLog { configuration.logger.critical("no majority is left", metadata: ["what to do": "\(why)"]) }
         return why
     }
 }

@@ -226,11 +226,11 @@ package final class Replica: Sendable {
 
     /// Starts a watch with backpressure: the replay from disk pauses while `isWritable` returns false.
     package func watch(
-        _ range: KeyRange, after wished: Revision?, isWritable: @escaping @Sendable () -> Bool,
+        _ range: KeyRange, after requested: Revision?, isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> WatchID {
         // Revision 1 is the empty store and has no changes, so no watch needs to start before it.
-        let after = wished.map { max($0, Revision(1)) }
+        let after = requested.map { max($0, Revision(1)) }
         let id = WatchID(rawValue: lastWatch.add(1, ordering: .relaxed).newValue)
         guard let after else {
             loop.post(.watch(id, range, after: nil, deliver, fromDisk: nil))

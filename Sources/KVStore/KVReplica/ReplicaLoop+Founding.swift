@@ -1,5 +1,5 @@
 // The event loop's part in bootstrapping: it starts a member with an empty disk, and answers such members. See
-// `Newcomer` and decision 0019 in `docs/decisions`.
+// `FoundingDecision` and decision 0019 in `docs/decisions`.
 import KVCore
 import Logging
 import NIOPosix
@@ -9,10 +9,10 @@ extension ReplicaLoop {
     /// Asks the other members whether this member is new, and ends the process if it may have taken part before. The
     /// requests use another event loop, since this one may stop meanwhile.
     func proveNew(_ directory: UInt64) async {
-        let probation = Probation(
-            configuration, directory: directory, MultiThreadedEventLoopGroup.singleton,
-            isOver: { [self] in isEndedOutside })
-        guard let outcome = await probation.outcome() else { return }
+        let foundingCheck = FoundingCheck(
+            configuration, directoryID: directory, MultiThreadedEventLoopGroup.singleton,
+            isOver: { [self] in isMailboxClosed })
+        guard let outcome = await foundingCheck.decide() else { return }
         post(
             .run { loop in
                 guard let loop, !loop.isEnded else { return }
@@ -51,7 +51,7 @@ extension ReplicaLoop {
     func answer(_ inquiry: PeerFounding, _ reply: @escaping @Sendable (PeerFoundingAnswer) -> Void) {
         guard !isEnded, !configuration.raft.isWitness else { return reply(.answer(.cannotTell)) }
         let isOfThisCluster = inquiry.cluster == configuration.clusterID
-        if isOnProbation {
+        if awaitsFoundingCheck {
             guard isOfThisCluster, let foundingMark else { return reply(.answer(.cannotTell)) }
             return reply(.answer(.nothing(directory: foundingMark.directory)))
         }

@@ -9,7 +9,7 @@ extension ReplicaLoop {
     private static let lookMilliseconds: Int64 = 1000
 
     func lookAtRoom(_ now: Int64) {
-        guard room.wish >= 0, !isLookingAtRoom, now - lastLookAtRoom >= Self.lookMilliseconds else { return }
+        guard room.configuredBytes >= 0, !isLookingAtRoom, now - lastLookAtRoom >= Self.lookMilliseconds else { return }
         (isLookingAtRoom, lastLookAtRoom) = (true, now)
         let path = configuration.dataDirectory
         NIOThreadPool.singleton.submit { [self] state in

@@ -63,7 +63,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
     private var isNewborn: Bool
     /// Whether this member has an empty disk and is still asking the others whether it has taken part before.
-    private(set) var isOnProbation: Bool
+    private(set) var awaitsFoundingCheck: Bool
     /// The data directory's founding mark; nil if it was created without one.
     var foundingMark: FoundingMark?
     /// The handler for peers that lost their disks and ask to rejoin. It is set before the start.
@@ -100,11 +100,11 @@ final class ReplicaLoop: @unchecked Sendable {
             state: start.machine, initialMembers: configuration.initialPeers.map(\.member),
             seed: UInt64.random(in: .min ... .max), now: Clock.milliseconds(),
             isStateDamaged: start.state?.damage != nil, awaitsState: start.state == nil)
-        isOnProbation = Newcomer.mustAsk(
+        awaitsFoundingCheck = FoundingDecision.mustAsk(
             start.restored, isWitness: configuration.raft.isWitness, members: configuration.initialPeers.count,
             joins: configuration.joins)
         let path = configuration.dataDirectory
-        foundingMark = try isOnProbation && !configuration.joins ? .ensure(path) : FoundingMark(path)
+        foundingMark = try awaitsFoundingCheck && !configuration.joins ? .ensure(path) : FoundingMark(path)
         status = Mutex(
             ReplicaStatus(id: configuration.id, name: configuration.name, isWitness: configuration.raft.isWitness))
         published = Mutex(Published(core.snapshot))
@@ -135,7 +135,7 @@ final class ReplicaLoop: @unchecked Sendable {
         if let state = beginning.state { use(state) } else { readState(beginning.folder) }
         let events = PeerTransportEvents(
             received: { [self] message, peer in
-                guard !isOnProbation else { return }
+                guard !awaitsFoundingCheck else { return }
                 counters.messagesReceivedTotal += 1
                 let now = Clock.milliseconds()
                 if configuration.raft.leaseReads { core.tell(now) }
@@ -157,9 +157,9 @@ final class ReplicaLoop: @unchecked Sendable {
             },
             tookPart: { [self] peer in core.tookPart(peer) },
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
-            reentry: { [self] wish, reply in
+            reentry: { [self] reentryRequest, reply in
                 guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("it does not run yet")) }
-                Task { reply(await readmit.ask(wish.member)) }
+                Task { reply(await readmit.ask(reentryRequest.member)) }
             },
             isStranger: { [self] peer in core.raft.isStranger(peer) },
             superseded: { [self] peer, cluster in superseded(by: cluster, peer) })
@@ -170,19 +170,19 @@ final class ReplicaLoop: @unchecked Sendable {
             || core.members.count > 1
         let bound = needsNetwork ? transport.listen() : eventLoop.makeSucceededFuture(0)
         return bound.map { [self] port in
-            if isOnProbation { Task { [self] in await proveNew(foundingMark?.directory ?? 0) } } else { begin() }
+            if awaitsFoundingCheck { Task { [self] in await proveNew(foundingMark?.directory ?? 0) } } else { begin() }
             return port
         }
     }
 
     func begin() {
-        isOnProbation = false
+        awaitsFoundingCheck = false
         pump()
         startTicking()
     }
 
     func campaign() {
-        guard !isOnProbation else { return }
+        guard !awaitsFoundingCheck else { return }
         core.campaign()
         pump()
     }
@@ -202,7 +202,7 @@ final class ReplicaLoop: @unchecked Sendable {
     func wake() { eventLoop.execute { [self] in drain() } }
 
     /// Whether the replica has stopped, for callers on other threads: its mailbox is closed.
-    var isEndedOutside: Bool { mailbox.isClosed }
+    var isMailboxClosed: Bool { mailbox.isClosed }
 
     /// Starts the timer. It fires for every tick only while a timeout depends on that; the core replays skipped ticks.
     /// Messages do not postpone it, because the event loop would still wake up for the cancelled task.
@@ -295,7 +295,7 @@ extension ReplicaLoop {
     /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
     /// because messages and saves would be lost without the transport and the log writer.
     func pump() {
-        guard !isEnded, !isPumping, !isPutOff, transport != nil, !isOnProbation else { return }
+        guard !isEnded, !isPumping, !isPutOff, transport != nil, !awaitsFoundingCheck else { return }
         isPumping = true
         var isOver = false
         let now = Clock.milliseconds()

@@ -10,13 +10,16 @@ struct EventKind: StoredKind {
     private static let nameBytesMax = 128
     private static let noteBytesMax = 1024
 
-    func judgesFinalizers(of object: JSON) -> Bool { EventFields(object).isStrict }
+    /// As in upstream, only the newer version requires finalizers to be standard or to have a domain prefix.
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { EventFields(object).isStrict }
 
     func validateCreate(_ write: WriteRequest) -> [FieldError] {
         var issues = Issues()
         check(write.object, &issues)
+        // `check` has validated the metadata of the newer version. As in upstream, that of `v1` is validated last, and
+        // only if nothing else is wrong.
         guard issues.isEmpty && !EventFields(write.object).isStrict else { return issues.list }
-        return Metadata.check(write.object, names: names, isNamespaced: true, judgesFinalizers: false)
+        return Metadata.check(write.object, names: names, isNamespaced: true, requiresQualifiedFinalizers: false)
     }
 
     /// Adds the empty fields that upstream always serializes in the core version.
@@ -46,20 +49,27 @@ struct EventKind: StoredKind {
         }
     }
 
-    /// Runs the checks that both versions share. An event must be in the namespace of its involved object, and an event
-    /// with `eventTime` must also have the other fields that came with `events.k8s.io`.
+    /// Runs the checks that both versions share. An event with `eventTime` must also have the other fields that came
+    /// with `events.k8s.io`.
     private func common(_ event: EventFields, _ issues: inout Issues) {
-        let subject = event["involvedObject"]?[text: "namespace"] ?? ""
+        let involvedNamespace = event["involvedObject"]?[text: "namespace"] ?? ""
         let isTimed = event.has("eventTime")
-        let homes = isTimed ? ["default", "kube-system"] : ["default"]
-        let isAtHome = subject.isEmpty ? homes.contains(event.namespace) : isTimed || subject == event.namespace
-        if !isAtHome {
-            issues.invalid("involvedObject.namespace", .string(subject), "does not match event.namespace")
+        let isNamespaceAllowed: Bool
+        if involvedNamespace.isEmpty {
+            // The involved object is cluster-scoped.
+            isNamespaceAllowed = event.namespace == "default" || (isTimed && event.namespace == "kube-system")
+        } else {
+            // An event without `eventTime` must be in the namespace of its involved object.
+            isNamespaceAllowed = isTimed || involvedNamespace == event.namespace
+        }
+        if !isNamespaceAllowed {
+            issues.invalid("involvedObject.namespace", .string(involvedNamespace), "does not match event.namespace")
         }
         guard isTimed else { return }
         let controller = event[text: "reportingController"]
         let path = FieldPath(event.isStrict ? "reportingController" : "reportingComponent")
         if controller.isEmpty { issues.required(path) }
+        // Adds one error for each problem of the name, so none for a valid name.
         issues.invalid(path, .string(controller), Names.qualifiedName(controller))
         for member in ["reportingInstance", "action", "reason"] {
             if event[text: member].isEmpty { issues.required(FieldPath(member)) }
@@ -124,13 +134,14 @@ private struct EventFields {
         let value = self[member]
         switch member {
         case "count": return value ?? 0
-        case "source": return (value ?? [:]).printed(["component", "host"], texts: ["component", "host"])
+        case "source": return (value ?? [:]).printed(["component", "host"], stringFields: ["component", "host"])
         case "related" where value == nil || value == .null: return .null
         case _ where Self.references.contains(member):
             let fields = ["kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath"]
-            return (value ?? [:]).printed(fields, texts: Set(fields))
+            return (value ?? [:]).printed(fields, stringFields: Set(fields))
         case _ where Self.times.contains(member): return value ?? .null
-        default: return value == nil || value == .null ? "" : value ?? ""
+        case _ where value == nil || value == .null: return ""
+        default: return value ?? ""
         }
     }
 

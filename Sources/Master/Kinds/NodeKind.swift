@@ -21,11 +21,11 @@ struct NodeKind: StoredKind {
 
     /// Adds the empty status fields that upstream always serializes.
     private func fillStatus(_ node: inout JSON) {
-        let texts = [
+        let fields = [
             "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion",
             "machineID", "operatingSystem", "osImage", "systemUUID"
         ]
-        for text in texts where node["status", "nodeInfo", text] == nil { node["status", "nodeInfo", text] = "" }
+        for field in fields where node["status", "nodeInfo", field] == nil { node["status", "nodeInfo", field] = "" }
         if node["status", "daemonEndpoints", "kubeletEndpoint", "Port"] == nil {
             node["status", "daemonEndpoints", "kubeletEndpoint", "Port"] = 0
         }
@@ -65,6 +65,7 @@ struct NodeKind: StoredKind {
             issues.invalid(path[i], range, Names.cidrText)
         }
         let broken = ranges.firstIndex { !Names.isCIDR($0.string ?? "") }
+        // As in upstream, a malformed CIDR among several causes two more errors, with exactly this wording.
         if let broken, ranges.count > 1 {
             let text = ranges[broken].string ?? ""
             let why = "invalid CIDR[\(broken)]: <nil> (invalid CIDR address: \(text))"
@@ -76,10 +77,11 @@ struct NodeKind: StoredKind {
         }
     }
 
-    /// Rejects a pod CIDR that overlaps another node's, because traffic could then go to either node.
+    /// Rejects a pod CIDR that overlaps another node's, because traffic could then go to either node. Unlike other
+    /// kinds, a Node allocates nothing in this step; the check is here because it needs the other Nodes.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
-        let before = NodeRanges.texts(write.old?["spec"])
-        let new = NodeRanges.texts(write.object["spec"]).filter { !before.contains($0) }
+        let before = NodeRanges.podCIDRs(write.old?["spec"])
+        let new = NodeRanges.podCIDRs(write.object["spec"]).filter { !before.contains($0) }
         if new.isEmpty { return }
         guard let (range, other) = NodeRanges.overlap(new, with: view, except: write.objectName) else { return }
         throw write.forbidden("the range \(range) overlaps a range of the node \(Go.quote(other))")
@@ -113,7 +115,8 @@ struct NodeKind: StoredKind {
                 issues.oneOf(path[i]["effect"], .string(effect), ["NoSchedule", "PreferNoSchedule", "NoExecute"])
             }
             if !seen.insert("\(key)/\(effect)").inserted {
-                let shown = taint.printed(["key", "value", "effect", "timeAdded"], texts: ["key", "value", "effect"])
+                let shown = taint.printed(
+                    ["key", "value", "effect", "timeAdded"], stringFields: ["key", "value", "effect"])
                 issues.duplicate(path[i], shown, "taints must be unique by key and effect pair")
             }
         }
@@ -143,7 +146,7 @@ struct NodeKind: StoredKind {
     private func addresses(_ node: JSON, _ issues: inout Issues) {
         var seen = Set<JSON>()
         for (i, address) in (node["status", "addresses"]?.elements ?? []).enumerated() {
-            let shown = address.printed(["type", "address"], texts: ["type", "address"])
+            let shown = address.printed(["type", "address"], stringFields: ["type", "address"])
             if !seen.insert(shown).inserted { issues.duplicate(FieldPath("status.addresses")[i], shown) }
         }
     }

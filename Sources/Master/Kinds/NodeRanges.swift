@@ -5,7 +5,7 @@ import Objects
 
 package enum NodeRanges {
     /// The pod CIDRs in a node's spec, from both `podCIDR` and `podCIDRs`.
-    package static func texts(_ spec: JSON?) -> [String] {
+    package static func podCIDRs(_ spec: JSON?) -> [String] {
         let one = spec?["podCIDR"]?.string ?? ""
         let all = (spec?["podCIDRs"]?.elements ?? []).compactMap(\.string)
         return one.isEmpty || all.contains(one) ? all : [one] + all
@@ -22,7 +22,7 @@ package enum NodeRanges {
             guard name != node, let stored = StoredObject(kv.value, revision: kv.modRevision),
                 let spec = stored.member("spec").flatMap({ Wire.parse($0) })
             else { return true }
-            let others = Self.texts(spec).compactMap { CIDR($0) }
+            let others = Self.podCIDRs(spec).compactMap { CIDR($0) }
             guard let range = ranges.first(where: { range in others.contains { $0.overlaps(range) } }) else {
                 return true
             }

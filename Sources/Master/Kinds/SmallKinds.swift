@@ -35,7 +35,7 @@ struct LeaseKind: StoredKind {
     var createsOnUpdate: Bool { true }
     /// An update must name the version that it replaces, or a client could take the Lease from its holder.
     var allowsUnconditionalUpdate: Bool { false }
-    func judgesFinalizers(of object: JSON) -> Bool { false }
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
 
     func fill(_ write: inout WriteRequest) { dropElection(&write.object) }
 

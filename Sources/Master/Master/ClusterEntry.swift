@@ -1,6 +1,7 @@
 // Decides whether a master with an empty store bootstraps a cluster or joins one. Without a `ClusterRecord` it
-// bootstraps together with the other masters (`Newcomer`). If it has a record, or learns that the cluster exists, it
-// asks the members for a new ID, catches up as a learner, and replaces its old ID. It serves nothing until then.
+// bootstraps together with the other masters (`FoundingDecision`). If it has a record, or learns that the cluster
+// exists, it asks the members for a new ID, catches up as a learner, and replaces its old ID. It serves nothing until
+// then.
 import KVCore
 import KVReplica
 import Logging
@@ -70,8 +71,8 @@ struct ClusterEntry: Sendable {
             // The member was added by 'tern member add' and has never started, so its ID can be used as it is.
             number = here.id
         } else {
-            let wish = PeerReentry(cluster: cluster, member: here?.id ?? me.id)
-            switch try await wish.ask(host: peer.host, port: peer.port, tls: tls, group: group) {
+            let reentryRequest = PeerReentry(cluster: cluster, member: here?.id ?? me.id)
+            switch try await reentryRequest.ask(host: peer.host, port: peer.port, tls: tls, group: group) {
             case .taken(let id): number = id
             case .refused(let why): throw MasterError(why)
             }

@@ -63,8 +63,8 @@ final class ServingCertificate: Sendable {
 
     private func look(_ client: any ObjectClient) async throws {
         // List with resourceVersion "0", which reads the local state and works without a leader.
-        let wish = ListOptions(fieldSelector: "metadata.name=\(ControlPlaneNames.object)", resourceVersion: "0")
-        let found = try await client.list(.configMaps, namespace: "kube-system", wish)
+        let options = ListOptions(fieldSelector: "metadata.name=\(ControlPlaneNames.object)", resourceVersion: "0")
+        let found = try await client.list(.configMaps, namespace: "kube-system", options)
         try show(found.items.first.map { ControlPlaneNames($0) } ?? ControlPlaneNames())
     }
 

@@ -62,7 +62,7 @@ package struct PreemptionSearch: Sendable {
         if isWaiting { return refuse("not eligible due to a terminating pod on the nominated node.") }
         if hasVictims, let found = cheapest() { return .refuse(message: message, preemption: found) }
         let why = refusals.map {
-            $0.refusal.isHopeless
+            $0.refusal.isUnresolvable
                 ? "Preemption is not helpful for scheduling" : "No preemption victims found for incoming pod"
         }
         return refuse(Decider.summary(why, nodes: refusals.count))
@@ -85,7 +85,7 @@ package struct PreemptionSearch: Sendable {
         var best: (node: NodeState, victims: [SchedulingPod], cost: [Int64])?
         var tried = 0
         let most = max(Self.candidatesMin, refusals.count / 10)
-        for (slot, refusal) in refusals where !refusal.isHopeless && tried < most {
+        for (slot, refusal) in refusals where !refusal.isUnresolvable && tried < most {
             guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }) else { continue }
             tried += 1
             guard let victims = victims(on: slots[slot]) else { continue }

@@ -1,5 +1,5 @@
-// Restricts the accepted certificates of a CA to those with one of a list of names. It is for a CA that also issues
-// certificates to other parties. A certificate without such a name is refused.
+// An allow list of names for client certificates: a certificate is accepted only if it has one of the names. This is
+// needed when the trusted CA also issues certificates to other parties.
 
 /// Names in certificates: common names, or the DNS names and addresses that they are valid for.
 package struct AllowedNames: Hashable, Sendable {
@@ -8,7 +8,7 @@ package struct AllowedNames: Hashable, Sendable {
     /// DNS names and addresses; a certificate must be valid for one of them, and may have a wildcard.
     package private(set) var hosts: [String] = []
 
-    /// Every certificate of the CA.
+    /// Accepts every certificate of the CA.
     package init() {}
 
     /// Parses comma-separated lists; nil or empty allows any name. Setting both is an error, as in etcd.
@@ -25,14 +25,14 @@ package struct AllowedNames: Hashable, Sendable {
     package var isEmpty: Bool { commonNames.isEmpty && hosts.isEmpty }
 
     package func admit(_ certificate: ClientCertificate) -> Bool {
-        isEmpty || commonNames.contains(certificate.commonName) || hosts.contains { certificate.stands(for: $0) }
+        isEmpty || commonNames.contains(certificate.commonName) || hosts.contains { certificate.isValid(for: $0) }
     }
 }
 
 extension ClientCertificate {
     /// Whether the certificate is valid for the host, by its subject alternative names only. A wildcard must be the
     /// whole first label, and matches exactly one label.
-    package func stands(for host: String) -> Bool {
+    package func isValid(for host: String) -> Bool {
         if let address = addressBytes(host) { return ipAddresses.contains { addressBytes($0) == address } }
         let wanted = host.lowercased()
         return dnsNames.contains { name in

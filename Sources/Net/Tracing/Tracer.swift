@@ -157,11 +157,11 @@ package final class Tracer: Sendable {
         // OTLP: only these answers ask for another attempt.
         if [429, 502, 503, 504].contains(status) { return false }
         let isTaken = (200..<300).contains(status)
-        let isNews = queue.withLock { queue in
+        let shouldLog = queue.withLock { queue in
             defer { queue.refusal = isTaken ? nil : status }
             return !isTaken && queue.refusal != status
         }
-        if isNews { logger.warning("the collector of traces refuses spans", metadata: ["status": "\(status)"]) }
+        if shouldLog { logger.warning("the collector of traces refuses spans", metadata: ["status": "\(status)"]) }
         queue.withLock { queue in
             queue.spans.removeFirst(min(batch.count, queue.spans.count))
             if isTaken { queue.sent += batch.count } else { queue.dropped += batch.count }

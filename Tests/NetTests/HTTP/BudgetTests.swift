@@ -54,15 +54,15 @@ struct BudgetTests {
         let budget = FairBudget(limit: 100)
         var taken = [0, 0, 0]
         for party in taken.indices {
-            while budget.take(1, by: "\(party)") { taken[party] += 1 }
+            while budget.acquire(1, by: "\(party)") { taken[party] += 1 }
         }
         #expect(taken == [50, 25, 13])
-        #expect(budget.take(12, by: "root", isPrivileged: true))
-        #expect(!budget.take(1, by: "root", isPrivileged: true))
-        budget.give(50, by: "0")
-        #expect(budget.total == 50 && budget.take(20, by: "2"))
+        #expect(budget.acquire(12, by: "root", isPrivileged: true))
+        #expect(!budget.acquire(1, by: "root", isPrivileged: true))
+        budget.release(50, by: "0")
+        #expect(budget.total == 50 && budget.acquire(20, by: "2"))
         let generous = FairBudget(limit: 10, alwaysOne: true)
-        #expect(generous.take(50, by: "a") && !generous.take(1, by: "a") && generous.take(1, by: "b"))
+        #expect(generous.acquire(50, by: "a") && !generous.acquire(1, by: "a") && generous.acquire(1, by: "b"))
     }
 
     @Test(arguments: [true, false])

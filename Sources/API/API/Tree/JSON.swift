@@ -61,7 +61,7 @@ package struct JSONObject: Sendable {
 
     /// Removes duplicate keys. Each key keeps its last value and its first position.
     mutating func keepLastOfEachKey() {
-        if members.count <= MemberTable.comparedMax, !hasDoubledKeyAmongFew { return }
+        if members.count <= MemberTable.unindexedMembersMax, !hasDoubledKeyAmongFew { return }
         let all = members
         var table = MemberTable()
         for member in all { table[member.key] = member.value }

@@ -4,7 +4,7 @@
 
 package struct MemberTable {
     /// Up to this many members, a linear search is cheaper than hashing.
-    static let comparedMax = 16
+    static let unindexedMembersMax = 16
     /// The number of linear searches before a large object is indexed, so that a patch of one label needs no index.
     static let searchesMax = 8
 
@@ -26,7 +26,7 @@ package struct MemberTable {
 
     private mutating func place(of key: String) -> Int? {
         if isIndexed { return places[key] }
-        if members.count > Self.comparedMax {
+        if members.count > Self.unindexedMembersMax {
             searches += 1
             if searches > Self.searchesMax {
                 index()
@@ -79,7 +79,7 @@ package struct ValuePlaces {
 
     package init(_ values: [JSON]) {
         self.values = values
-        isIndexed = values.count > MemberTable.comparedMax
+        isIndexed = values.count > MemberTable.unindexedMembersMax
         guard isIndexed else { return }
         places.reserveCapacity(values.count)
         for (place, value) in values.enumerated() where places[value] == nil { places[value] = place }

@@ -15,10 +15,13 @@ struct Frame {
     }
 
     var slots: [Slot]
+    /// The cost so far by Kubernetes' cost model, which must not exceed `costMax`.
     private(set) var cost: UInt64 = 0
     let costMax: UInt64
-    /// The cost of the policy variables that this evaluation computed. Each variable has its own limit.
+    /// The cost of the policy variables (`spec.variables` of an admission policy) that this evaluation computed. Each
+    /// variable has its own limit.
     var variablesCost: UInt64 = 0
+    /// A second limit, independent of the cost: the elementary steps of work such as comparing large values.
     var budget: StepBudget
     /// How deeply this evaluation is nested in evaluations of policy variables.
     let depth: Int
@@ -26,13 +29,13 @@ struct Frame {
     private var indexes: [UnsafeRawPointer: ObjectIndex] = [:]
 
     /// An object with more members than this is indexed when it is first searched.
-    private static let comparedMax = 16
+    private static let unindexedMembersMax = 16
 
     private struct ObjectIndex {
         /// The index is found by the address of the object's storage. Holding the object keeps that address from being
         /// reused.
         let object: JSONObject
-        let places: [String: Int]
+        let positions: [String: Int]
     }
 
     init(slots: [Slot], costMax: UInt64, depth: Int = 0) {
@@ -57,6 +60,7 @@ struct Frame {
         }
     }
 
+    /// Reads a `cel.bind` variable. At the first read it runs `compute`, the compiled expression of the variable.
     mutating func read(_ slot: Int, orCompute compute: Step) throws -> CELValue {
         if case .pending = slots[slot] {
             do {
@@ -77,13 +81,13 @@ struct Frame {
 
     /// Looks up a member of an object. Large objects are indexed, so that each lookup takes constant time.
     mutating func member(_ name: String, of object: JSONObject) -> JSON? {
-        if object.count <= Self.comparedMax { return object[name] }
+        if object.count <= Self.unindexedMembersMax { return object[name] }
         let address = object.members.withUnsafeBytes { $0.baseAddress }
         guard let address else { return nil }
-        if let index = indexes[address] { return index.places[name].map { object.members[$0].value } }
-        let places = Dictionary(
+        if let index = indexes[address] { return index.positions[name].map { object.members[$0].value } }
+        let positions = Dictionary(
             object.members.enumerated().map { ($1.key, $0) }, uniquingKeysWith: { first, _ in first })
-        indexes[address] = ObjectIndex(object: object, places: places)
-        return places[name].map { object.members[$0].value }
+        indexes[address] = ObjectIndex(object: object, positions: positions)
+        return positions[name].map { object.members[$0].value }
     }
 }

@@ -68,7 +68,7 @@ enum CELKey: Hashable, Sendable {
 /// The entries of a computed map.
 package struct CELEntries: Sendable {
     /// Up to this many keys, a linear search is faster than hashing.
-    private static let comparedMax = 8
+    private static let unindexedMembersMax = 8
 
     private(set) var keys: [CELValue] = []
     private(set) var values: [CELValue] = []
@@ -84,7 +84,7 @@ package struct CELEntries: Sendable {
     var count: Int { keys.count }
 
     private func place(_ key: CELKey) -> Int? {
-        keys.count <= Self.comparedMax ? normalized.firstIndex(of: key) : places[key]
+        keys.count <= Self.unindexedMembersMax ? normalized.firstIndex(of: key) : places[key]
     }
 
     func value(_ key: CELKey) -> CELValue? { place(key).map { values[$0] } ?? fallback.first }
@@ -101,9 +101,9 @@ package struct CELEntries: Sendable {
         keys.append(key)
         values.append(value)
         normalized.append(normal)
-        if keys.count == Self.comparedMax + 1 {
+        if keys.count == Self.unindexedMembersMax + 1 {
             for (place, key) in normalized.enumerated() { places[key] = place }
-        } else if keys.count > Self.comparedMax {
+        } else if keys.count > Self.unindexedMembersMax {
             places[normal] = keys.count - 1
         }
     }

@@ -43,14 +43,14 @@ extension SnapshotContents {
     private static let alignment = 512
 
     /// Reads a snapshot file. With `isChecked`, it must end with its digest.
-    package init(path: String, target wish: SnapshotTarget = .latest, isChecked: Bool = true) throws {
+    package init(path: String, target requested: SnapshotTarget = .latest, isChecked: Bool = true) throws {
         bytes = try SnapshotContents.verify(path, isChecked: isChecked, &digest)
         let file = try BoltReader(path: path, bytes: bytes)
         try readMeta(file)
         try readTimes(file)
-        target = try findTarget(wish)
+        target = try findTarget(requested)
         try readKeys(file)
-        if case .revision(let wanted) = wish, wanted > revision {
+        if case .revision(let wanted) = requested, wanted > revision {
             throw BoltError("revision \(wanted) is not in the file: it ends at \(revision)")
         }
         target = min(target, revision)
@@ -125,8 +125,8 @@ extension SnapshotContents {
         }
     }
 
-    private func findTarget(_ wish: SnapshotTarget) throws -> Revision {
-        switch wish {
+    private func findTarget(_ requested: SnapshotTarget) throws -> Revision {
+        switch requested {
         case .latest: return Revision(Int64.max)
         case .revision(let wanted): return wanted
         case .time(let time):

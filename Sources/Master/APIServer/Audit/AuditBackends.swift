@@ -47,8 +47,8 @@ final class AuditFileBackend: Sendable {
         self.reporter = reporter
     }
 
-    func courier(_ eventLoop: any EventLoop) -> AuditCourier {
-        AuditCourier(delivery, deliveriesMax: 1, eventLoop: eventLoop) { [thread] batch, finished in
+    func sender(_ eventLoop: any EventLoop) -> AuditSender {
+        AuditSender(delivery, deliveriesMax: 1, eventLoop: eventLoop) { [thread] batch, finished in
             thread.async {
                 for entry in batch {
                     let isStored = entry.record.map { self.write($0) } ?? true
@@ -89,8 +89,8 @@ final class AuditWebhookBackend: Sendable {
         self.reporter = reporter
     }
 
-    func courier(_ eventLoop: any EventLoop) -> AuditCourier {
-        AuditCourier(
+    func sender(_ eventLoop: any EventLoop) -> AuditSender {
+        AuditSender(
             delivery, deliveriesMax: AuditWebhook.requestsMax, farewellTime: Self.farewellTime, eventLoop: eventLoop
         ) { batch, finished in
             Task {

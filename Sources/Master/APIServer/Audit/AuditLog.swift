@@ -22,7 +22,7 @@ final class AuditLog: Sendable {
     static let waitersMax = 10_000
 
     let policy: AuditPolicy
-    private let couriers: [AuditCourier]
+    private let senders: [AuditSender]
     private let waiters = FairBudget(limit: waitersMax)
     private let reporter: AuditReporter
     private let events: MetricFamily
@@ -33,10 +33,10 @@ final class AuditLog: Sendable {
         let reporter = AuditReporter(metrics, logger)
         self.reporter = reporter
         let eventLoop = group.next()
-        couriers =
+        senders =
             [
-                settings.file.map { AuditFileBackend($0, reporter).courier(eventLoop) },
-                settings.webhook.map { AuditWebhookBackend($0, group, reporter).courier(eventLoop) }
+                settings.file.map { AuditFileBackend($0, reporter).sender(eventLoop) },
+                settings.webhook.map { AuditWebhookBackend($0, group, reporter).sender(eventLoop) }
             ].compactMap(\.self)
         events = metrics.counter("apiserver_audit_event_total", help: "Audit events.")
         levels = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
@@ -69,17 +69,17 @@ final class AuditLog: Sendable {
     private func begin(
         _ trail: AuditTrail, by user: UserInfo, _ done: @escaping @Sendable (AuditTrail?, StatusError?) -> Void
     ) {
-        guard couriers.contains(where: { $0.mode != .batch }) else {
+        guard senders.contains(where: { $0.mode != .batch }) else {
             trail.begin { _ in }
             return done(trail, nil)
         }
-        guard waiters.take(1, by: user) else {
+        guard waiters.acquire(1, by: user) else {
             trail.drop()
             reporter.lost(1, "buffered", "too many requests wait until their events are stored")
             return done(nil, Shares.refusal)
         }
         trail.begin { [waiters] isStored in
-            waiters.give(1, by: user.name)
+            waiters.release(1, by: user.name)
             done(trail, isStored ? nil : Status.internalError("failed to store audit event"))
         }
     }
@@ -89,28 +89,28 @@ final class AuditLog: Sendable {
     func add(_ event: AuditEvent, then: @escaping @Sendable (Bool) -> Void) {
         events.add()
         let record = AuditRecord(event)
-        gather(then) { courier, done in
-            if !courier.add(record, done) { reporter.lost(1, "buffered", "the buffer is full") }
+        gather(then) { sender, done in
+            if !sender.add(record, done) { reporter.lost(1, "buffered", "the buffer is full") }
         }
     }
 
     /// Calls `then` as soon as the blocking backends have room for another event. Used when the policy omits the
     /// current one.
     func waitForRoom(then: @escaping @Sendable (Bool) -> Void) {
-        gather(then) { courier, done in if let done { courier.waitForRoom(done) } }
+        gather(then) { sender, done in if let done { sender.waitForRoom(done) } }
     }
 
     private func gather(
-        _ then: @escaping @Sendable (Bool) -> Void, _ ask: (AuditCourier, (@Sendable (Bool) -> Void)?) -> Void
+        _ then: @escaping @Sendable (Bool) -> Void, _ ask: (AuditSender, (@Sendable (Bool) -> Void)?) -> Void
     ) {
-        let count = couriers.count { $0.mode != .batch }
+        let count = senders.count { $0.mode != .batch }
         let answers = AuditAnswers(count, then)
-        for courier in couriers {
-            if courier.mode == .batch {
-                ask(courier, nil)
+        for sender in senders {
+            if sender.mode == .batch {
+                ask(sender, nil)
             } else {
-                let isStrict = courier.mode == .strict
-                ask(courier) { answers.take($0 || !isStrict) }
+                let isStrict = sender.mode == .strict
+                ask(sender) { answers.take($0 || !isStrict) }
             }
         }
         if count == 0 { then(true) }
@@ -118,8 +118,8 @@ final class AuditLog: Sendable {
 
     /// Returns when the backends have all events that were added before. The webhook gets a few seconds for them.
     func flush() async {
-        for courier in couriers {
-            await withCheckedContinuation { continuation in courier.flush { continuation.resume() } }
+        for sender in senders {
+            await withCheckedContinuation { continuation in sender.flush { continuation.resume() } }
         }
     }
 }

@@ -1,4 +1,4 @@
-// The queue of audit events for one backend. It decides which batch is sent and when; `AuditCourier` asks it after each
+// The queue of audit events for one backend. It decides which batch is sent and when; `AuditSender` asks it after each
 // change. No I/O: the time is an argument, in seconds of a monotonic clock.
 import Kinds
 import NIOCore

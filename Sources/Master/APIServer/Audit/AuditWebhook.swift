@@ -1,5 +1,5 @@
 // The audit webhook backend: posts batches of events as an `audit.k8s.io/v1` EventList. Any failed attempt is retried,
-// and after `attemptsMax` attempts the events are dropped. It has no buffer of its own; `AuditCourier` limits the
+// and after `attemptsMax` attempts the events are dropped. It has no buffer of its own; `AuditSender` limits the
 // batches in flight.
 import API
 import NIOCore

@@ -48,8 +48,8 @@ final class FlowControl: Sendable {
 
     let seats: Int
     private let current = Mutex(FlowPlan(routes: [], levels: []))
-    private let lending = Mutex(0.0)
-    private let isReading = Atomic<Bool>(false)
+    private let lastFairFraction = Mutex(0.0)
+    private let isReadScheduled = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
     /// `seats` is the total for all priority levels. The default objects apply until the store is read.
@@ -60,7 +60,7 @@ final class FlowControl: Sendable {
 
     var plan: FlowPlan { current.withLock { $0 } }
     /// The result of the last seat lending: the fraction of its target that each level got (`seat_fair_frac`).
-    var fraction: Double { lending.withLock { $0 } }
+    var fraction: Double { lastFairFraction.withLock { $0 } }
 
     /// Rebuilds the plan from these PriorityLevelConfigurations and FlowSchemas.
     func replace(levels: [JSON], schemas: [JSON]) {
@@ -86,6 +86,8 @@ final class FlowControl: Sendable {
                 return FlowRoute(
                     rules, level, settings, counts["\(level.name)/\(rules.name)"] ?? FlowCounts())
             }
+        // A deleted level that still has requests is retired: it serves them, takes no new ones, and `lend` drops it
+        // once it is idle.
         let retired = old.levels.filter { byName[$0.name] == nil && !$0.report.isIdle }
         for level in retired { level.retire() }
         current.withLock { $0 = FlowPlan(routes: routes, levels: levels + retired) }
@@ -104,12 +106,12 @@ final class FlowControl: Sendable {
         let levels = plan.levels
         let outcome = SeatLending.share(levels.map { $0.lending() })
         for (level, seats) in zip(levels, outcome.seats) { level.setSeats(seats) }
-        lending.withLock { $0 = outcome.fraction }
-        let isOver = levels.contains { level in
+        lastFairFraction.withLock { $0 = outcome.fraction }
+        let hasIdleRetiredLevel = levels.contains { level in
             let report = level.report
             return report.isRetired && report.isIdle
         }
-        guard isOver else { return }
+        guard hasIdleRetiredLevel else { return }
         current.withLock { plan in
             plan = FlowPlan(
                 routes: plan.routes,
@@ -142,11 +144,12 @@ extension FlowControl {
     }
 
     private func follow(_ objects: ResourceStore, on eventLoop: any EventLoop) {
-        StoreFollower(objects.store, prefix: Self.prefix, on: eventLoop) { [weak self] news in
+        StoreFollower(objects.store, prefix: Self.prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }
-            switch news {
+            switch notification {
             case .began: read(objects)
             case .changed: readSoon(objects, on: eventLoop)
+            // After `lost` the follower subscribes again, and its `began` causes a new read.
             case .reached, .lost: break
             }
         }.start()
@@ -154,9 +157,9 @@ extension FlowControl {
 
     /// Schedules a read of the configuration, so that changes that arrive together are read once.
     private func readSoon(_ objects: ResourceStore, on eventLoop: any EventLoop) {
-        guard !isReading.exchange(true, ordering: .relaxed) else { return }
+        guard !isReadScheduled.exchange(true, ordering: .relaxed) else { return }
         eventLoop.scheduleTask(in: Self.rereadAfter) { [self] in
-            isReading.store(false, ordering: .relaxed)
+            isReadScheduled.store(false, ordering: .relaxed)
             read(objects)
         }
     }

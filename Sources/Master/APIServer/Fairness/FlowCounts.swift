@@ -37,7 +37,7 @@ final class FlowCounts: Sendable {
         var waiting = 0
         var waitingSeats = 0
         var waited = Histogram(secondsBuckets)
-        var waitedInVain = Histogram(secondsBuckets)
+        var waitedUntilRejected = Histogram(secondsBuckets)
         var executed = Histogram(secondsBuckets)
         var lengths = Histogram(lengthBuckets)
         var widths = Histogram(seatBuckets)
@@ -92,7 +92,7 @@ final class FlowCounts: Sendable {
     func refused(_ refusal: SeatQueues.Refusal, after seconds: Double) {
         values.withLock { values in
             values.refused[refusal, default: 0] += 1
-            values.waitedInVain.add(seconds)
+            values.waitedUntilRejected.add(seconds)
         }
     }
 }

@@ -93,7 +93,7 @@ struct FlowMetrics: Sendable {
             set("rejected_requests_total", Double(count), labels + [refusal.rawValue])
         }
         set("request_wait_duration_seconds", counts.waited, labels + ["true"])
-        set("request_wait_duration_seconds", counts.waitedInVain, labels + ["false"])
+        set("request_wait_duration_seconds", counts.waitedUntilRejected, labels + ["false"])
         set("request_execution_seconds", counts.executed, labels + ["regular"])
         set("request_queue_length_after_enqueue", counts.lengths, labels)
         set("work_estimated_seats", counts.widths, labels)

@@ -31,7 +31,7 @@ package struct Shares: Sendable {
 }
 
 extension FairBudget {
-    func take(_ amount: Int, by user: UserInfo) -> Bool {
-        take(amount, by: user.name, isPrivileged: user.groups.contains("system:masters"))
+    func acquire(_ amount: Int, by user: UserInfo) -> Bool {
+        acquire(amount, by: user.name, isPrivileged: user.groups.contains("system:masters"))
     }
 }

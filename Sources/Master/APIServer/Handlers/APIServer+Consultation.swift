@@ -19,8 +19,8 @@ extension APIServer {
         }
         Task {
             var found = Verdict(refused: attributes, Shares.refusal)
-            if shares.doubtful.take(1, by: host) {
-                defer { shares.doubtful.give(1, by: host) }
+            if shares.doubtful.acquire(1, by: host) {
+                defer { shares.doubtful.release(1, by: host) }
                 do throws(StatusError) {
                     found = try await verdict()
                     if found.refusal != nil {

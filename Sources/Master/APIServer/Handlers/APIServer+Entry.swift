@@ -165,9 +165,9 @@ extension APIServer {
                 verdict.refusal = error
                 eventLoop.execute { [verdict] in done(verdict) }
             }
-            guard shares.doubtful.take(1, by: host) else { return refuse(Shares.refusal) }
+            guard shares.doubtful.acquire(1, by: host) else { return refuse(Shares.refusal) }
             objects.store.barrier { [self] outcome in
-                shares.doubtful.give(1, by: host)
+                shares.doubtful.release(1, by: host)
                 switch outcome {
                 case .success:
                     eventLoop.execute {

@@ -20,8 +20,8 @@ extension APIServer {
             let isRead = ["get", "list", "head"].contains(path.verb)
             let places = isRead ? shares.reads : shares.writes
             let user = exchange.attributes.user
-            guard places.take(1, by: user) else { return exchange.fail(Shares.refusal) }
-            exchange.response.onSent { places.give(1, by: user.name) }
+            guard places.acquire(1, by: user) else { return exchange.fail(Shares.refusal) }
+            exchange.response.onSent { places.release(1, by: user.name) }
         }
         if let flows { takeSeat(exchange, flows) } else { carryOut(exchange) }
     }

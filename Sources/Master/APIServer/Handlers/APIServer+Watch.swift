@@ -44,7 +44,7 @@ extension APIServer {
             switch try WatchStart.of(query) {
             case .after(let revision):
                 let after = revision.rawValue < 0 ? objects.store.view().revision : revision
-                begin(exchange, resource, query, after: after, objects: nil)
+                begin(exchange, resource, query, after: after, initial: nil)
             case .objects(let freshness):
                 read(exchange, freshness) { [self] outcome in beginWithObjects(exchange, resource, query, outcome) }
             }
@@ -63,40 +63,42 @@ extension APIServer {
             run(exchange) { [self] () throws(StatusError) in
                 let list = try await ConvertedList(scan, objects.converter, exchange.schema)
                 exchange.response.eventLoop.execute { [self] in
-                    begin(exchange, resource, query, after: read.view.revision, objects: list.result.objects)
+                    begin(exchange, resource, query, after: read.view.revision, initial: list.result.objects)
                 }
             }
         case .success(let read):
             do throws(StatusError) {
                 let found = try ListScan(read.view, resource, exchange.path.scope, query.filter).objects()
-                begin(exchange, resource, query, after: read.view.revision, objects: found)
+                begin(exchange, resource, query, after: read.view.revision, initial: found)
             } catch { exchange.fail(error) }
         }
     }
 
     private func begin(
-        _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, after: Revision, objects: [FeedObject]?
+        _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, after: Revision, initial: [FeedObject]?
     ) {
         let attributes = exchange.attributes
         let (watchers, user) = (shares.watchers, attributes.user)
-        guard watchers.take(1, by: user) else { return exchange.fail(Shares.refusal) }
-        let ended = exchange.observer.streams(exchange)
+        // Each user has a fair share of this master's limit on concurrent watches.
+        guard watchers.acquire(1, by: user) else { return exchange.fail(Shares.refusal) }
+        // The metrics and the audit log count the watch as running until `recordEnd` is called.
+        let recordEnd = exchange.observer.streams(exchange)
         let labels = [attributes.group, attributes.resource, attributes.version]
         let sink = HTTPWatchSink(
             exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax, batch: feed.batch,
             events: metrics.watchEvents.tally(labels),
             onEnd: {
-                watchers.give(1, by: user.name)
-                ended()
+                watchers.release(1, by: user.name)
+                recordEnd()
             })
         exchange.response.onClose { sink.end() }
         sink.begin()
         let subscription = WatchSubscription(
             resource: resource, namespace: exchange.path.scope, filter: query.filter, after: after,
             wantsBookmarks: query.allowsBookmarks,
-            timeoutSeconds: query.timeoutSeconds ?? Int.random(in: 1800...3600), converting: self.objects)
-        let marksEnd = objects != nil && query.sendsInitialEvents == true && query.allowsBookmarks
-        sink.sendInitial((objects ?? [])[...]) { [feed] in
+            timeoutSeconds: query.timeoutSeconds ?? Int.random(in: 1800...3600), converting: objects)
+        let marksEnd = initial != nil && query.sendsInitialEvents == true && query.allowsBookmarks
+        sink.sendInitial((initial ?? [])[...]) { [feed] in
             exchange.seat?.end()
             if marksEnd { sink.bookmark(after, endsInitial: true) }
             let id = feed.join(subscription, sink)

@@ -14,20 +14,14 @@ struct ReviewSelectors {
 
     /// Reads the selectors from `spec.resourceAttributes`.
     init(_ attributes: JSON) {
-        let (fields, areFieldsWhole) = Self.read(attributes["fieldSelector"]) { (text) throws(StatusError) in
-            try FieldSelector(text, for: nil).requirements
-        } convert: { requirement in
-            Self.fieldRequirement(requirement)
-        }
+        let (fields, areAllFieldsValid) = Self.read(
+            attributes["fieldSelector"], parse: Self.parseFields, convert: Self.fieldRequirement)
         field = FieldSelector(requirements: fields).text
-        if !areFieldsWhole { notes.append(Self.note("fieldSelector", isPartial: !fields.isEmpty)) }
-        let (labels, areLabelsWhole) = Self.read(attributes["labelSelector"]) { (text) throws(StatusError) in
-            try LabelSelector(text).requirements
-        } convert: { requirement in
-            Self.labelRequirement(requirement)
-        }
+        if !areAllFieldsValid { notes.append(Self.note("fieldSelector", isPartial: !fields.isEmpty)) }
+        let (labels, areAllLabelsValid) = Self.read(
+            attributes["labelSelector"], parse: Self.parseLabels, convert: Self.labelRequirement)
         label = LabelSelector(requirements: labels).text
-        if !areLabelsWhole { notes.append(Self.note("labelSelector", isPartial: !labels.isEmpty)) }
+        if !areAllLabelsValid { notes.append(Self.note("labelSelector", isPartial: !labels.isEmpty)) }
     }
 
     /// Parses a selector's `requirements` or `rawSelector`. Returns the valid requirements, and whether all were valid.
@@ -41,6 +35,14 @@ struct ReviewSelectors {
         }
         let read = given.compactMap(convert)
         return (read, read.count == given.count)
+    }
+
+    private static func parseFields(_ text: String) throws(StatusError) -> [FieldSelector.Requirement] {
+        try FieldSelector(text, for: nil).requirements
+    }
+
+    private static func parseLabels(_ text: String) throws(StatusError) -> [LabelSelector.Requirement] {
+        try LabelSelector(text).requirements
     }
 
     private static func fieldRequirement(_ given: JSON) -> FieldSelector.Requirement? {
@@ -79,8 +81,8 @@ extension ReviewSelectors {
                 issues.required(
                     path["requirements"], "when \(path.text) is specified, requirements or rawSelector is required")
             }
-            for (place, requirement) in requirements.enumerated() {
-                check(requirement, isLabel: member == "labelSelector", at: path["requirements"][place], &issues)
+            for (position, requirement) in requirements.enumerated() {
+                check(requirement, isLabel: member == "labelSelector", at: path["requirements"][position], &issues)
             }
         }
     }
@@ -88,7 +90,7 @@ extension ReviewSelectors {
     /// Validates one requirement. Unknown operators are accepted, because a newer client may use them.
     private static func check(_ requirement: JSON, isLabel: Bool, at path: FieldPath, _ issues: inout Issues) {
         if isLabel {
-            Selectors.checkRequirement(requirement, at: path, isOrdered: false, isOpen: true, &issues)
+            Selectors.checkRequirement(requirement, at: path, allowsGtLt: false, allowsUnknownOperator: true, &issues)
             return Selectors.checkValues(requirement, at: path, &issues)
         }
         if requirement[text: "key"].isEmpty { issues.required(path["key"], "must be specified") }

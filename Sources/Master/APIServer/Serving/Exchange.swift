@@ -66,8 +66,8 @@ struct Exchange: Sendable {
         let size = body.readableBytes
         if size > Shares.smallAnswerBytes {
             let user = attributes.user
-            guard answers.take(size, by: user) else { return fail(Shares.refusal) }
-            response.onSent { [answers] in answers.give(size, by: user.name) }
+            guard answers.acquire(size, by: user) else { return fail(Shares.refusal) }
+            response.onSent { [answers] in answers.release(size, by: user.name) }
         }
         observer.answered(self, status: status, bytes: size)
         var answer = HTTPAnswer(

@@ -18,7 +18,7 @@ final class BacklogShare: Sendable {
         self.user = user
     }
 
-    deinit { give() }
+    deinit { releaseAll() }
 
     /// Takes a share for the bytes that the client has not read yet.
     func take(_ pendingBytes: Int) -> Outcome {
@@ -26,14 +26,14 @@ final class BacklogShare: Sendable {
         let wanted = (pendingBytes + Self.stepBytes - 1) / Self.stepBytes * Self.stepBytes
         let more = wanted - held.load(ordering: .relaxed)
         guard more > 0 else { return .enough }
-        guard budget.take(more, by: user) else { return .tooMuch }
+        guard budget.acquire(more, by: user) else { return .tooMuch }
         held.wrappingAdd(more, ordering: .relaxed)
         return .more
     }
 
     /// Releases the charge, because the client has caught up or disconnected.
-    func give() {
+    func releaseAll() {
         let all = held.exchange(0, ordering: .relaxed)
-        if all > 0 { budget.give(all, by: user.name) }
+        if all > 0 { budget.release(all, by: user.name) }
     }
 }

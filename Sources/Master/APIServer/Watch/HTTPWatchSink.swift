@@ -40,7 +40,7 @@ final class HTTPWatchSink: WatchSink {
     }
 
     func begin() {
-        exchange.response.onSent { [backlog] in backlog.give() }
+        exchange.response.onSent { [backlog] in backlog.releaseAll() }
         exchange.response.sendHead(
             status: 200, headers: exchange.headers(isProtobuf ? WatchFrame.contentType : "application/json"))
     }
@@ -90,9 +90,9 @@ final class HTTPWatchSink: WatchSink {
         case .enough: return true
         case .tooMuch: return false
         case .more:
-            response.onWritable { [backlog] in backlog.give() }
+            response.onWritable { [backlog] in backlog.releaseAll() }
             // Releases the charge if the response ended meanwhile, since no later callback would release it.
-            if response.isFinished { backlog.give() }
+            if response.isFinished { backlog.releaseAll() }
             return true
         }
     }

@@ -57,10 +57,10 @@ final class WatchFeed: Sendable {
 
     /// Begins to follow the store.
     func start() {
-        let follower = StoreFollower(store, prefix: "/registry/", on: eventLoop) { news in
+        let follower = StoreFollower(store, prefix: "/registry/", on: eventLoop) { notification in
             // `.began` already arrives on the event loop; other news comes from the replica's thread.
-            if case .began = news { return self.take(news) }
-            self.eventLoop.execute { self.take(news) }
+            if case .began = notification { return self.take(notification) }
+            self.eventLoop.execute { self.take(notification) }
         }
         eventLoop.execute {
             self.state.value.follower = follower
@@ -95,8 +95,8 @@ final class WatchFeed: Sendable {
         }
     }
 
-    private func take(_ news: StoreFollower.News) {
-        switch news {
+    private func take(_ notification: StoreFollower.Notification) {
+        switch notification {
         case .changed(let revision, let events):
             for event in events { publish(event) }
             state.value.revision = max(state.value.revision, revision)

@@ -178,8 +178,8 @@ package struct NodeRestriction: AdmissionPlugin {
     /// Only masters may assign pod CIDRs. A node that chose its own could attract other nodes' traffic.
     private func podRange(_ write: WriteRequest, _ node: String) throws(StatusError) {
         guard write.attributes.subresource.isEmpty, write.operation != .delete else { return }
-        let given = NodeRanges.texts(write.object["spec"])
-        if given.isEmpty || given == NodeRanges.texts(write.old?["spec"]) { return }
+        let given = NodeRanges.podCIDRs(write.object["spec"])
+        if given.isEmpty || given == NodeRanges.podCIDRs(write.old?["spec"]) { return }
         throw write.forbidden("node \(Go.quote(node)) is not allowed to set spec.podCIDR or spec.podCIDRs")
     }
 

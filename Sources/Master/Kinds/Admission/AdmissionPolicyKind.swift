@@ -10,7 +10,7 @@ struct AdmissionPolicyKind: StoredKind {
     init(isMutating: Bool) { self.isMutating = isMutating }
 
     var isNamespaced: Bool { false }
-    func judgesFinalizers(of object: JSON) -> Bool { false }
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     var hasStatus: Bool { !isMutating }
     var hasGeneration: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }

@@ -23,7 +23,7 @@ struct WebhookConfigurationKind: StoredKind {
     init(isMutating: Bool) { self.isMutating = isMutating }
 
     var isNamespaced: Bool { false }
-    func judgesFinalizers(of object: JSON) -> Bool { false }
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     var hasGeneration: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
     func warnings(_ write: WriteRequest) -> [String] { AdmissionRuleValidation.warnings(write.object) }

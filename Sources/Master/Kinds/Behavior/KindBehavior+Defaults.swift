@@ -27,7 +27,7 @@ package protocol StoredKind: KindBehavior {
     /// Whether the server counts changes of the spec in `metadata.generation`.
     var hasGeneration: Bool { get }
     /// Whether each finalizer must be a standard Kubernetes finalizer or have a domain prefix.
-    func judgesFinalizers(of object: JSON) -> Bool
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool
     /// Sets the fields that the server owns on create.
     func fill(_ write: inout WriteRequest)
     /// Restores the fields that this subresource may not change.
@@ -43,7 +43,7 @@ extension StoredKind {
     package var isNamespaced: Bool { true }
     package var hasStatus: Bool { false }
     package var hasGeneration: Bool { false }
-    package func judgesFinalizers(of object: JSON) -> Bool { true }
+    package func requiresQualifiedFinalizers(of object: JSON) -> Bool { true }
     package func fill(_ write: inout WriteRequest) {}
     package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {}
     package func check(_ object: JSON, _ issues: inout Issues) {}
@@ -93,9 +93,10 @@ extension StoredKind {
 
     package func validateCreate(_ write: WriteRequest) -> [FieldError] {
         var issues = Issues()
-        let isStrict = judgesFinalizers(of: write.object)
+        let isStrict = requiresQualifiedFinalizers(of: write.object)
         issues.add(
-            Metadata.check(write.object, names: names, isNamespaced: isNamespaced, judgesFinalizers: isStrict))
+            Metadata.check(
+                write.object, names: names, isNamespaced: isNamespaced, requiresQualifiedFinalizers: isStrict))
         check(write.object, &issues)
         return issues.list
     }
@@ -103,9 +104,9 @@ extension StoredKind {
     package func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError] {
         guard let old = write.old else { return [] }
         var issues = Issues()
-        let isStrict = judgesFinalizers(of: write.object)
+        let isStrict = requiresQualifiedFinalizers(of: write.object)
         issues.add(
-            Metadata.checkUpdate(write.object, old, isNamespaced: isNamespaced, judgesFinalizers: isStrict))
+            Metadata.checkUpdate(write.object, old, isNamespaced: isNamespaced, requiresQualifiedFinalizers: isStrict))
         checkUpdate(write.object, old, subresource: subresource, &issues)
         return issues.list
     }

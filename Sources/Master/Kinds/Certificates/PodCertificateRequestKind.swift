@@ -92,7 +92,7 @@ struct PodCertificateRequestKind: StoredKind {
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError] {
         guard let old = write.old else { return [] }
         var issues = Issues()
-        issues.add(Metadata.checkUpdate(write.object, old, isNamespaced: true, judgesFinalizers: true))
+        issues.add(Metadata.checkUpdate(write.object, old, isNamespaced: true, requiresQualifiedFinalizers: true))
         if subresource.isEmpty { issues.immutable("spec", write.object["spec"], old["spec"]) }
         if subresource == "status" && issues.isEmpty {
             PodCertificateAnswer(new: write.object, old: old, now: write.now).check(&issues)

@@ -6,7 +6,7 @@ struct APIServiceKind: StoredKind {
     init() {}
     var names: NameRule { .pathSegment }
     var isNamespaced: Bool { false }
-    func judgesFinalizers(of object: JSON) -> Bool { false }
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     var hasStatus: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
 

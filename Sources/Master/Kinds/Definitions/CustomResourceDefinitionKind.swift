@@ -10,7 +10,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
     package init(language: any SchemaLanguage) { self.language = language }
 
     package var isNamespaced: Bool { false }
-    package func judgesFinalizers(of object: JSON) -> Bool { false }
+    package func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     package var hasStatus: Bool { true }
     package var hasGeneration: Bool { true }
     package var allowsUnconditionalUpdate: Bool { false }

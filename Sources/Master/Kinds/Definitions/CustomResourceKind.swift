@@ -65,14 +65,15 @@ package struct CustomResourceKind: KindBehavior {
         var issues = Issues()
         issues.add(
             Metadata.check(
-                write.object, names: .subdomain, isNamespaced: resource.isNamespaced, judgesFinalizers: false))
+                write.object, names: .subdomain, isNamespaced: resource.isNamespaced, requiresQualifiedFinalizers: false
+            ))
         return issues.list + check(write.object, old: nil, isStatus: false)
     }
 
     package func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError] {
         guard let old = write.old else { return [] }
         let isNamespaced = resource.isNamespaced
-        return Metadata.checkUpdate(write.object, old, isNamespaced: isNamespaced, judgesFinalizers: false)
+        return Metadata.checkUpdate(write.object, old, isNamespaced: isNamespaced, requiresQualifiedFinalizers: false)
             + check(write.object, old: old, isStatus: subresource == "status")
     }
 
@@ -123,7 +124,7 @@ package struct CustomResourceKind: KindBehavior {
         if named.name.isEmpty { named["metadata", "name"] = "fakename" }
         let isNamespaced = !named.namespace.isEmpty
         return Metadata.check(
-            named, names: .pathSegment, isNamespaced: isNamespaced, judgesFinalizers: false
+            named, names: .pathSegment, isNamespaced: isNamespaced, requiresQualifiedFinalizers: false
         ).map { cause in
             var cause = cause
             cause.field = path + cause.field.dropFirst("metadata".count)

@@ -36,7 +36,7 @@ enum AffinityValidation {
     private static func nodeTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
         for (i, requirement) in term[list: "matchExpressions"].enumerated() {
             let here = path["matchExpressions"][i]
-            Selectors.checkRequirement(requirement, at: here, isOrdered: true, &issues)
+            Selectors.checkRequirement(requirement, at: here, allowsGtLt: true, &issues)
             if checksValues { Selectors.checkValues(requirement, at: here, &issues) }
         }
         for (i, requirement) in term[list: "matchFields"].enumerated() {

@@ -52,7 +52,7 @@ struct PodSpecValidation {
                     given.isEmpty
                     ? "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
                     : "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
-                issues.invalid(path[i], claim.printed(["name"] + sources, texts: ["name"]), text)
+                issues.invalid(path[i], claim.printed(["name"] + sources, stringFields: ["name"]), text)
             }
             for source in given {
                 issues.invalid(path[i][source], claim[source], Names.dnsSubdomain(claim[text: source]))

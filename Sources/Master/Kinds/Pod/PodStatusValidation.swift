@@ -70,7 +70,7 @@ enum PodStatusValidation {
         let families = texts.compactMap { IPAddress($0)?.isV4 }
         if families.count > 1 && (families.count > 2 || Set(families).count < 2) {
             issues.invalid(
-                path, .array(list.map { $0.printed(["IP"], texts: ["IP"]) }),
+                path, .array(list.map { $0.printed(["IP"], stringFields: ["IP"]) }),
                 "may specify no more than one IP for each IP family")
         }
     }

@@ -210,11 +210,11 @@ extension PodWarnings {
         let affinity = spec["affinity", "nodeAffinity"]
         let here = path["affinity"]["nodeAffinity"]
         for (i, term) in (affinity?[Self.required]?[list: "nodeSelectorTerms"] ?? []).enumerated() {
-            warnings += Self.term(term, isWish: false, at: here[Self.required]["nodeSelectorTerms"][i])
+            warnings += Self.term(term, isPreferred: false, at: here[Self.required]["nodeSelectorTerms"][i])
         }
         for (i, weighted) in (affinity?[list: Self.preferred] ?? []).enumerated() {
             let place = here[Self.preferred][i]["preference"]
-            warnings += Self.term(weighted["preference"] ?? [:], isWish: true, at: place)
+            warnings += Self.term(weighted["preference"] ?? [:], isPreferred: true, at: place)
         }
         for (i, constraint) in spec[list: "topologySpreadConstraints"].enumerated() {
             let place = path["topologySpreadConstraints"][i]
@@ -226,12 +226,12 @@ extension PodWarnings {
     }
 
     /// The warnings for a node selector term. In preferred terms they include invalid values, which validation accepts.
-    private static func term(_ term: JSON, isWish: Bool, at path: FieldPath) -> [String] {
+    private static func term(_ term: JSON, isPreferred: Bool, at path: FieldPath) -> [String] {
         term[list: "matchExpressions"].enumerated().flatMap { i, expression in
             let place = path["matchExpressions"][i]
             let key = expression[text: "key"]
             var warnings = oldLabels[key].map { ["\(place["key"].text): \(key) is \($0)"] } ?? []
-            guard isWish else { return warnings }
+            guard isPreferred else { return warnings }
             for (j, value) in expression[list: "values"].enumerated() {
                 let text = value.string ?? ""
                 for problem in Names.labelValue(text) {

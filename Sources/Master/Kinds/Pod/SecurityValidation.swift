@@ -97,7 +97,7 @@ enum SecurityValidation {
             }
         } else if file != nil {
             issues.invalid(
-                path["localhostProfile"], profile.printed(["type", "localhostProfile"], texts: ["type"]),
+                path["localhostProfile"], profile.printed(["type", "localhostProfile"], stringFields: ["type"]),
                 "can only be set when seccomp type is Localhost")
         }
     }

@@ -10,7 +10,7 @@ package enum Metadata {
     private static let standardFinalizers: Set<String> = ["kubernetes", "orphan", "foregroundDeletion"]
 
     static func check(
-        _ object: JSON, names: NameRule, isNamespaced: Bool, judgesFinalizers: Bool = true
+        _ object: JSON, names: NameRule, isNamespaced: Bool, requiresQualifiedFinalizers: Bool = true
     ) -> [FieldError] {
         var issues = Issues()
         let path: FieldPath = "metadata"
@@ -23,7 +23,7 @@ package enum Metadata {
             issues.invalid(path["name"], .string(object.name), names.problems(object.name))
         }
         checkNamespace(object, isNamespaced, &issues)
-        checkShared(object, judgesFinalizers, &issues)
+        checkShared(object, requiresQualifiedFinalizers, &issues)
         return issues.list
     }
 
@@ -40,13 +40,13 @@ package enum Metadata {
         }
     }
 
-    private static func checkShared(_ object: JSON, _ judgesFinalizers: Bool, _ issues: inout Issues) {
+    private static func checkShared(_ object: JSON, _ requiresQualifiedFinalizers: Bool, _ issues: inout Issues) {
         if let generation = object["metadata", "generation"] { issues.nonNegative("metadata.generation", generation) }
         labels(object["metadata", "labels"], at: "metadata.labels", &issues)
         annotations(object["metadata", "annotations"], at: "metadata.annotations", &issues)
         ownerReferences(object["metadata", "ownerReferences"], &issues)
         let finalizers = object["metadata", "finalizers"]?.elements ?? []
-        self.finalizers(finalizers, at: "metadata.finalizers", isJudged: judgesFinalizers, &issues)
+        self.finalizers(finalizers, at: "metadata.finalizers", mustBeQualified: requiresQualifiedFinalizers, &issues)
     }
 
     package static func labels(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
@@ -96,14 +96,15 @@ package enum Metadata {
         }
     }
 
-    private static func finalizers(_ values: [JSON], at path: FieldPath, isJudged: Bool, _ issues: inout Issues) {
+    private static func finalizers(_ values: [JSON], at path: FieldPath, mustBeQualified: Bool, _ issues: inout Issues)
+    {
         let names = values.compactMap(\.string)
         for name in names { issues.invalid(path, .string(name), Names.qualifiedName(name)) }
         if names.contains("orphan") && names.contains("foregroundDeletion") {
             let both = "finalizer orphan and foregroundDeletion cannot be both set"
             issues.invalid(path, .array(values), both)
         }
-        guard isJudged else { return }
+        guard mustBeQualified else { return }
         for (i, name) in names.enumerated() where !name.contains("/") && !standardFinalizers.contains(name) {
             issues.invalid(
                 path[i], .string(name), "name is neither a standard finalizer name nor is it fully qualified")
@@ -111,7 +112,7 @@ package enum Metadata {
     }
 
     static func checkUpdate(
-        _ new: JSON, _ old: JSON, isNamespaced: Bool, judgesFinalizers: Bool = true
+        _ new: JSON, _ old: JSON, isNamespaced: Bool, requiresQualifiedFinalizers: Bool = true
     ) -> [FieldError] {
         var issues = Issues()
         if let prefix = new["metadata", "generateName"]?.string, !prefix.isEmpty {
@@ -127,7 +128,7 @@ package enum Metadata {
         if new.generation < old.generation {
             issues.invalid("metadata.generation", .int(new.generation), "must not be decremented")
         }
-        checkShared(new, judgesFinalizers, &issues)
+        checkShared(new, requiresQualifiedFinalizers, &issues)
         return issues.list
     }
 

@@ -7,7 +7,7 @@ package enum Selectors {
         Metadata.labels(selector?["matchLabels"], at: path["matchLabels"], &issues)
         for (i, requirement) in (selector?["matchExpressions"]?.elements ?? []).enumerated() {
             let here = path["matchExpressions"][i]
-            checkRequirement(requirement, at: here, isOrdered: false, &issues)
+            checkRequirement(requirement, at: here, allowsGtLt: false, &issues)
             checkValues(requirement, at: here, &issues)
         }
     }
@@ -19,11 +19,12 @@ package enum Selectors {
     }
 
     /// Checks one requirement of a label selector or, with the operators `Gt` and `Lt`, of a node selector. With
-    /// `isOpen`, an unknown operator is accepted.
+    /// `allowsUnknownOperator`, an unknown operator is accepted.
     package static func checkRequirement(
-        _ requirement: JSON, at path: FieldPath, isOrdered: Bool, isOpen: Bool = false, _ issues: inout Issues
+        _ requirement: JSON, at path: FieldPath, allowsGtLt: Bool, allowsUnknownOperator: Bool = false,
+        _ issues: inout Issues
     ) {
-        if !checkCount(requirement, at: path, isOrdered: isOrdered, &issues) && !isOpen {
+        if !checkCount(requirement, at: path, allowsGtLt: allowsGtLt, &issues) && !allowsUnknownOperator {
             issues.invalid(
                 path["operator"], .string(requirement["operator"]?.string ?? ""), "not a valid selector operator")
         }
@@ -34,7 +35,7 @@ package enum Selectors {
     /// Checks that the number of values suits the operator. Returns false for an unknown operator.
     @discardableResult
     package static func checkCount(
-        _ requirement: JSON, at path: FieldPath, isOrdered: Bool = false, _ issues: inout Issues
+        _ requirement: JSON, at path: FieldPath, allowsGtLt: Bool = false, _ issues: inout Issues
     ) -> Bool {
         let values = requirement["values"]?.elements ?? []
         switch requirement["operator"]?.string ?? "" {
@@ -46,7 +47,7 @@ package enum Selectors {
             if !values.isEmpty {
                 issues.forbidden(path["values"], "may not be specified when `operator` is 'Exists' or 'DoesNotExist'")
             }
-        case "Gt" where isOrdered, "Lt" where isOrdered:
+        case "Gt" where allowsGtLt, "Lt" where allowsGtLt:
             if values.count != 1 {
                 issues.required(path["values"], "must be specified single value when `operator` is 'Lt' or 'Gt'")
             }

@@ -13,9 +13,11 @@ struct DeploymentKind: StoredKind {
         new["spec"] != old["spec"] || new.annotations != old.annotations
     }
 
+    /// Drops the pod fields that upstream disables by default with a feature gate.
     func fill(_ write: inout WriteRequest) { GatedFields.dropFromTemplate(&write.object, old: nil) }
 
     func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        // As in upstream, an update of the status cannot change the labels.
         if subresource == "status" { write.object["metadata", "labels"] = old["metadata", "labels"] }
         GatedFields.dropFromTemplate(&write.object, old: old)
     }

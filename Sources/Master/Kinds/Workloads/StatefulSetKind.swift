@@ -81,7 +81,7 @@ struct StatefulSetKind: StoredKind {
             }
         case "RollingUpdate": if let rolling { self.rolling(rolling, at: path["rollingUpdate"], &issues) }
         default:
-            let shown = strategy.printed(["type", "rollingUpdate"], texts: ["type"])
+            let shown = strategy.printed(["type", "rollingUpdate"], stringFields: ["type"])
             issues.invalid(path, shown, "must be 'RollingUpdate' or 'OnDelete'")
         }
         let retention = spec["persistentVolumeClaimRetentionPolicy"]

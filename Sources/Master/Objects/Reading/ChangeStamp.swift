@@ -18,9 +18,9 @@ package final class ChangeStamp: Sendable {
     }
 
     package func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
-        StoreFollower(store, prefix: prefix, on: eventLoop) { [weak self] news in
+        StoreFollower(store, prefix: prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }
-            switch news {
+            switch notification {
             case .began(let changed), .changed(let changed, _): revision.store(changed.rawValue, ordering: .releasing)
             case .reached: break
             case .lost: revision.store(-1, ordering: .releasing)

@@ -8,7 +8,7 @@ import Synchronization
 
 package final class StoreFollower: Sendable {
     /// Notifications, in this order: `began`, changes, `lost`, `began` and so on.
-    package enum News: Sendable {
+    package enum Notification: Sendable {
         /// The store's view shows every change up to this revision. Later changes will be delivered.
         case began(Revision)
         /// The changes of one revision. They are delivered on the replica's thread, so the receiver must not block.
@@ -29,26 +29,26 @@ package final class StoreFollower: Sendable {
     private let store: any ReplicatedStore
     private let range: KeyRange
     private let eventLoop: any EventLoop
-    private let tell: @Sendable (News) -> Void
+    private let notify: @Sendable (Notification) -> Void
     private let state = Mutex(State())
 
-    /// `tell` receives the notifications. It should capture its owner weakly, because the store retains the follower
+    /// `notify` receives the notifications. It should capture its owner weakly, because the store retains the follower
     /// until `end` is called.
     package init(
         _ store: any ReplicatedStore, prefix: String, on eventLoop: any EventLoop,
-        tell: @escaping @Sendable (News) -> Void
+        notify: @escaping @Sendable (Notification) -> Void
     ) {
         self.store = store
         range = .prefix(Key(prefix))
         self.eventLoop = eventLoop
-        self.tell = tell
+        self.notify = notify
     }
 
     /// Starts the watch on the calling thread. A restart after a gap runs on the event loop.
     package func start() {
         if state.withLock({ $0.isEnded }) { return }
         let start = store.view().revision
-        tell(.began(start))
+        notify(.began(start))
         let watch = store.watch(range, after: start) { [self] in take($0) }
         let isEnded = state.withLock { state in
             state.watch = watch
@@ -68,12 +68,12 @@ package final class StoreFollower: Sendable {
 
     private func take(_ delivery: WatchDelivery) {
         switch delivery {
-        case .events(let revision, let events): tell(.changed(revision, events))
-        case .progress(let revision): tell(.reached(revision))
+        case .events(let revision, let events): notify(.changed(revision, events))
+        case .progress(let revision): notify(.reached(revision))
         // The store has shut down, so the watch is not restarted.
-        case .ended(.stopped): tell(.lost)
+        case .ended(.stopped): notify(.lost)
         case .compacted, .tooMany, .reset, .ended:
-            tell(.lost)
+            notify(.lost)
             // Start the retry timer from the event loop, so that it follows any work that the receiver queued there for
             // `lost`.
             eventLoop.execute { [self] in

@@ -10,6 +10,7 @@ package struct ViewReader: ObjectReader {
     package let schema: SchemaTable
     package let trees: TreeCache
     package let pods: PodIndex
+    /// The revision at which the roles last changed, so that compiled roles can be cached; nil if it is unknown.
     package var stamp: Int64?
 
     package init(view: KVView, schema: SchemaTable, trees: TreeCache, pods: PodIndex, stamp: Int64? = nil) {
@@ -24,6 +25,7 @@ package struct ViewReader: ObjectReader {
         schema.resource(kind: kind).flatMap { $0.isServed ? $0.resource : nil }
     }
 
+    /// The objects that the pods on a node refer to, such as Secrets; nil while the index of pods is not ready.
     package func uses(on node: String) -> [PodIndex.Use]? { pods.uses(on: node) }
 
     package func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON? {
@@ -63,7 +65,7 @@ package final class TreeCache: Sendable {
 
     package init() {}
 
-    /// The parsed object of a record as the view stores it. The record is decrypted only if its tree is not cached.
+    /// Returns the parsed object of a stored record, which may be encrypted. Only a cache miss decrypts and parses it.
     package func tree(_ record: KeyValue, _ resource: ResourceSchema, _ view: KVView) -> JSON? {
         let apiVersion = resource.kind.apiVersion
         let edition = resource.custom?.traits.edition
@@ -71,8 +73,10 @@ package final class TreeCache: Sendable {
         if let found, found.revision == record.modRevision, found.apiVersion == apiVersion, found.edition == edition {
             return found.tree
         }
-        let kv = view.opened(record)
-        guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = stored.tree(resource) else {
+        let decrypted = view.opened(record)
+        guard let stored = StoredObject(decrypted.value, revision: decrypted.modRevision),
+            let tree = stored.tree(resource)
+        else {
             return nil
         }
         // CRDs would fill the cache, and are rarely read.
@@ -80,7 +84,8 @@ package final class TreeCache: Sendable {
         kept.withLock { kept in
             if kept.storedBytes + stored.textBytes > Self.storedBytesMax { kept = Kept() }
             kept.storedBytes += stored.textBytes
-            kept.entries[kv.key] = Entry(revision: kv.modRevision, apiVersion: apiVersion, edition: edition, tree: tree)
+            kept.entries[decrypted.key] = Entry(
+                revision: decrypted.modRevision, apiVersion: apiVersion, edition: edition, tree: tree)
         }
         return tree
     }

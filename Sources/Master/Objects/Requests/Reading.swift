@@ -18,13 +18,13 @@ extension JSON {
 
 // Formatting of structs for error messages.
 extension JSON {
-    /// The value as Kubernetes prints a struct without JSON tags: every field, under its Go name. The fields in `texts`
-    /// are strings, which print as empty instead of null.
-    package func printed(_ fields: [String], texts: Set<String> = []) -> JSON {
+    /// The value as Kubernetes prints a struct without JSON tags: every field, under its Go name. The
+    /// `stringFields` print as empty instead of null.
+    package func printed(_ fields: [String], stringFields: Set<String> = []) -> JSON {
         .object(
             JSONObject(
                 uniqueMembers: fields.map { field in
-                    .init(key: Self.goName(field), value: inner(field) ?? (texts.contains(field) ? "" : .null))
+                    .init(key: Self.goName(field), value: inner(field) ?? (stringFields.contains(field) ? "" : .null))
                 }))
     }
 
@@ -40,10 +40,11 @@ extension JSON {
         case "capabilities": return value.printed(["add", "drop"])
         case "seLinuxOptions":
             let members = ["user", "role", "type", "level"]
-            return value.printed(members, texts: Set(members))
+            return value.printed(members, stringFields: Set(members))
         case "windowsOptions":
             return value.printed(["gmsaCredentialSpecName", "gmsaCredentialSpec", "runAsUserName", "hostProcess"])
-        case "seccompProfile", "appArmorProfile": return value.printed(["type", "localhostProfile"], texts: ["type"])
+        case "seccompProfile", "appArmorProfile":
+            return value.printed(["type", "localhostProfile"], stringFields: ["type"])
         default: return value
         }
     }

@@ -26,11 +26,12 @@ struct AllocationResult {
     private static func result(_ choice: DeviceChoice, using random: inout some RandomNumberGenerator) -> JSON {
         let device = choice.device
         var result: JSON = [
-            "request": .string(choice.wish.name), "driver": .string(device.id.driver), "pool": .string(device.id.pool),
+            "request": .string(choice.subRequest.name), "driver": .string(device.id.driver),
+            "pool": .string(device.id.pool),
             "device": .string(device.id.device)
         ]
-        if choice.wish.isAdmin { result["adminAccess"] = true }
-        if !choice.wish.tolerations.isEmpty { result["tolerations"] = .array(choice.wish.tolerations) }
+        if choice.subRequest.isAdmin { result["adminAccess"] = true }
+        if !choice.subRequest.tolerations.isEmpty { result["tolerations"] = .array(choice.subRequest.tolerations) }
         result["bindingConditions"] = device.conditions
         result["bindingFailureConditions"] = device.failures
         guard device.isShared else { return result }
@@ -62,9 +63,9 @@ struct AllocationResult {
     ) -> [JSON] {
         var names: [String: [String]] = [:]
         var order: [String] = []
-        for choice in choices where names[choice.className]?.contains(choice.wish.name) != true {
+        for choice in choices where names[choice.className]?.contains(choice.subRequest.name) != true {
             if names[choice.className] == nil { order.append(choice.className) }
-            names[choice.className, default: []].append(choice.wish.name)
+            names[choice.className, default: []].append(choice.subRequest.name)
         }
         let fromClasses = order.flatMap { name in
             (classes[name]?.configurations ?? []).map { one -> JSON in
@@ -74,7 +75,7 @@ struct AllocationResult {
                 return entry
             }
         }
-        let served = Set(choices.flatMap { [$0.wish.name, String($0.wish.name.prefix { $0 != "/" })] })
+        let served = Set(choices.flatMap { [$0.subRequest.name, String($0.subRequest.name.prefix { $0 != "/" })] })
         let fromClaim = claim.configurations.compactMap { one -> JSON? in
             let requests = (one["requests"]?.elements ?? []).compactMap(\.string)
             guard requests.isEmpty || requests.contains(where: served.contains) else { return nil }

@@ -37,7 +37,7 @@ package struct PodDeviceClaim: Sendable, Hashable {
 }
 
 /// A request's `exactly`, or one subrequest of its `firstAvailable`: devices of a class that match every selector.
-struct DeviceWish: Sendable {
+struct DeviceSubRequest: Sendable {
     /// `request`, or `request/alternative`.
     var name: String
     var className: String
@@ -66,7 +66,7 @@ struct DeviceWish: Sendable {
 /// A device request of a claim. The first alternative that can be satisfied is allocated.
 struct DeviceRequest: Sendable {
     var name: String
-    var alternatives: [DeviceWish]
+    var alternatives: [DeviceSubRequest]
     /// Whether the request is a list of alternatives, in order of preference.
     var isList: Bool
 
@@ -77,8 +77,8 @@ struct DeviceRequest: Sendable {
         isList = !list.isEmpty
         alternatives =
             isList
-            ? list.map { DeviceWish($0, name: "\(name)/\($0["name"]?.string ?? "")") }
-            : [DeviceWish(tree["exactly"] ?? .null, name: name)]
+            ? list.map { DeviceSubRequest($0, name: "\(name)/\($0["name"]?.string ?? "")") }
+            : [DeviceSubRequest(tree["exactly"] ?? .null, name: name)]
     }
 }
 

@@ -7,8 +7,8 @@ import CEL
 /// A device that the search has chosen for a request.
 struct DeviceChoice: Sendable {
     var device: SchedulingDevice
-    var wish: DeviceWish
-    var className: String { wish.className }
+    var subRequest: DeviceSubRequest
+    var className: String { subRequest.className }
     /// The claim's part of the capacity of a shared device.
     var amounts: [String: Quantity]
     var usesCounters: Bool
@@ -27,7 +27,7 @@ struct DeviceSearch {
 
     /// A request or subrequest, with its selectors compiled and its device count known.
     private struct Plan {
-        var wish: DeviceWish
+        var subRequest: DeviceSubRequest
         /// The selectors of the class, then those of the request. `place` names the selector in error messages.
         var selectors: [(place: String, selector: DeviceSelector)]
         var count: Int
@@ -87,8 +87,8 @@ struct DeviceSearch {
             var requests: [[Plan]] = []
             for request in claim.requests {
                 var alternatives: [Plan] = []
-                for wish in request.alternatives {
-                    alternatives.append(try plan(wish, of: claim, found))
+                for subRequest in request.alternatives {
+                    alternatives.append(try plan(subRequest, of: claim, found))
                 }
                 requests.append(alternatives)
             }
@@ -103,26 +103,29 @@ struct DeviceSearch {
     }
 
     private func plan(
-        _ wish: DeviceWish, of claim: DeviceClaim, _ found: [DevicePool]
+        _ subRequest: DeviceSubRequest, of claim: DeviceClaim, _ found: [DevicePool]
     ) throws(DeviceProblem) -> Plan {
-        guard let deviceClass = book.classes[wish.className] else {
+        guard let deviceClass = book.classes[subRequest.className] else {
             throw DeviceProblem(
-                message: "claim \(claim.key), request \(wish.name): device class \(wish.className) does not exist")
+                message:
+                    "claim \(claim.key), request \(subRequest.name): "
+                    + "device class \(subRequest.className) does not exist"
+            )
         }
         let selectors =
-            try compile(deviceClass.selectors, of: "class \(wish.className)")
-            + compile(wish.selectors, of: "claim \(claim.key)")
-        var plan = Plan(wish: wish, selectors: selectors, count: wish.count ?? 0)
-        guard wish.count == nil else { return plan }
+            try compile(deviceClass.selectors, of: "class \(subRequest.className)")
+            + compile(subRequest.selectors, of: "claim \(claim.key)")
+        var plan = Plan(subRequest: subRequest, selectors: selectors, count: subRequest.count ?? 0)
+        guard subRequest.count == nil else { return plan }
         if let pool = found.first(where: { $0.health != .whole }) {
             let why = pool.health == .invalid ? "invalid" : "being updated"
             throw DeviceProblem(
-                message: "claim \(claim.key), request \(wish.name): asks for all devices, but resource pool "
+                message: "claim \(claim.key), request \(subRequest.name): asks for all devices, but resource pool "
                     + "\(pool.id.text) is currently \(why)")
         }
         var all: [SchedulingDevice] = []
         for device in reachable {
-            guard try matches(device, plan), taken(of: device, wish) != nil else { continue }
+            guard try matches(device, plan), taken(of: device, subRequest) != nil else { continue }
             all.append(device)
         }
         plan.all = all
@@ -200,9 +203,9 @@ extension DeviceSearch {
             giveBack(claim)
             return outcome
         }
-        let candidates = plan.wish.isAdmin ? reachable : free
+        let candidates = plan.subRequest.isAdmin ? reachable : free
         for i in candidates.indices.dropFirst(from) {
-            guard isFree(candidates[i], plan.wish, claim), try matches(candidates[i], plan),
+            guard isFree(candidates[i], plan.subRequest, claim), try matches(candidates[i], plan),
                 take(candidates[i], plan, claim)
             else { continue }
             let outcome = try choose(plan, claim, request, already: already + 1, from: i + 1)
@@ -213,18 +216,18 @@ extension DeviceSearch {
         return .none
     }
 
-    private func isFree(_ device: SchedulingDevice, _ wish: DeviceWish, _ claim: Int) -> Bool {
+    private func isFree(_ device: SchedulingDevice, _ subRequest: DeviceSubRequest, _ claim: Int) -> Bool {
         let others = taken[device.id] ?? []
-        if wish.isAdmin { return device.isShared || !others.contains(claim) }
+        if subRequest.isAdmin { return device.isShared || !others.contains(claim) }
         return !book.isTaken(device.id) && others.isEmpty
     }
 
     /// Returns the capacity that the request would consume on the device, or nil if the device cannot provide it.
-    private func taken(of device: SchedulingDevice, _ wish: DeviceWish) -> [String: Quantity]? {
-        guard wish.amounts.keys.allSatisfy({ device.capacity[$0] != nil }) else { return nil }
+    private func taken(of device: SchedulingDevice, _ subRequest: DeviceSubRequest) -> [String: Quantity]? {
+        guard subRequest.amounts.keys.allSatisfy({ device.capacity[$0] != nil }) else { return nil }
         var all: [String: Quantity] = [:]
         for (name, capacity) in device.capacity {
-            guard let amount = capacity.taken(by: wish.amounts[name]) else { return nil }
+            guard let amount = capacity.taken(by: subRequest.amounts[name]) else { return nil }
             let used = (book.amounts(device.id)[name] ?? .zero) + (amounts[device.id]?[name] ?? .zero)
             guard used + amount <= capacity.value else { return nil }
             all[name] = amount
@@ -235,10 +238,10 @@ extension DeviceSearch {
     /// Chooses the device if it is free and passes the checks of capacity, taints, constraints and counters. Returns
     /// whether the device was chosen.
     private mutating func take(_ device: SchedulingDevice, _ plan: Plan, _ claim: Int) -> Bool {
-        guard isFree(device, plan.wish, claim), let parts = taken(of: device, plan.wish),
-            device.taints.allSatisfy({ taint in plan.wish.tolerated.contains { $0.tolerates(taint) } })
+        guard isFree(device, plan.subRequest, claim), let parts = taken(of: device, plan.subRequest),
+            device.taints.allSatisfy({ taint in plan.subRequest.tolerated.contains { $0.tolerates(taint) } })
         else { return false }
-        let name = plan.wish.name
+        let name = plan.subRequest.name
         guard groups[claim].allSatisfy({ $0.accepts(device, name) }) else { return false }
         let isInUse = device.isShared && (book.isShared(device.id) || amounts[device.id] != nil)
         let usesCounters = !device.uses.isEmpty && !isInUse
@@ -255,7 +258,8 @@ extension DeviceSearch {
         }
         choices[claim].append(
             DeviceChoice(
-                device: device, wish: plan.wish, amounts: device.isShared ? parts : [:], usesCounters: usesCounters))
+                device: device, subRequest: plan.subRequest, amounts: device.isShared ? parts : [:],
+                usesCounters: usesCounters))
         return true
     }
 
@@ -263,7 +267,7 @@ extension DeviceSearch {
     private mutating func giveBack(_ claim: Int) {
         guard let choice = choices[claim].popLast() else { return }
         let device = choice.device
-        for i in groups[claim].indices { groups[claim][i].remove(device, choice.wish.name) }
+        for i in groups[claim].indices { groups[claim][i].remove(device, choice.subRequest.name) }
         if choice.usesCounters { counters.giveBack(device) }
         guard device.isShared else {
             taken[device.id]?.removeLast()

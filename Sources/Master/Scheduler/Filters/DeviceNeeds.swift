@@ -4,8 +4,8 @@
 import API
 
 extension Refusal {
-    static let devicesElsewhere = Refusal("resourceclaim not available on the node", isHopeless: true)
-    static let noDevices = Refusal("cannot allocate all claims", isHopeless: true)
+    static let devicesElsewhere = Refusal("resourceclaim not available on the node", isUnresolvable: true)
+    static let noDevices = Refusal("cannot allocate all claims", isUnresolvable: true)
 }
 
 /// A claim that the scheduler reserves for a pod, with the devices that it chose.
@@ -67,8 +67,8 @@ struct DeviceNeeds: Sendable {
         } else if claim.allocation == nil {
             open.append(claim)
             if book.isHeld(key) { problem = "resource claim \(key) is in the process of being allocated" }
-            for wish in claim.requests.flatMap(\.alternatives) where book.classes[wish.className] == nil {
-                problem = "request \(wish.name): device class \(wish.className) does not exist"
+            for subRequest in claim.requests.flatMap(\.alternatives) where book.classes[subRequest.className] == nil {
+                problem = "request \(subRequest.name): device class \(subRequest.className) does not exist"
             }
         }
     }
@@ -85,7 +85,7 @@ struct DeviceNeeds: Sendable {
             guard error.isLocal || error.isOutOfTime else {
                 return Refusal(fault: "running \"DynamicResources\" filter plugin: \(error.message)")
             }
-            var refusal = Refusal(error.message, isHopeless: true)
+            var refusal = Refusal(error.message, isUnresolvable: true)
             refusal.isOutOfTime = error.isOutOfTime
             return refusal
         }
@@ -97,7 +97,7 @@ struct DeviceNeeds: Sendable {
         guard open.contains(where: { $0.requests.contains(where: \.isList) }) else { return nil }
         return nodes.map { node in
             zip(open, memo.choices(on: node) ?? []).reduce(0) { sum, pair in
-                let served = Set(pair.1.map(\.wish.name))
+                let served = Set(pair.1.map(\.subRequest.name))
                 return pair.0.requests.filter(\.isList).reduce(sum) { sum, request in
                     let rank = request.alternatives.firstIndex { served.contains($0.name) }
                     return sum + Int64(rank.map { Self.alternativesMax - $0 } ?? 0)

@@ -8,7 +8,7 @@ import API
 package struct Refusal: Sendable, Hashable {
     package var reasons: [String]
     /// Whether the node would not fit even after other pods were removed from it.
-    package var isHopeless: Bool
+    package var isUnresolvable: Bool
     /// Whether this is an error in the pod's request. No other node is tried then.
     package var isFault = false
     /// Whether the device search timed out on this node. Other nodes are still tried.
@@ -16,31 +16,31 @@ package struct Refusal: Sendable, Hashable {
 
     package init(fault: String) {
         reasons = [fault]
-        isHopeless = true
+        isUnresolvable = true
         isFault = true
     }
 
-    package init(_ reason: String, isHopeless: Bool = false) {
+    package init(_ reason: String, isUnresolvable: Bool = false) {
         reasons = [reason]
-        self.isHopeless = isHopeless
+        self.isUnresolvable = isUnresolvable
     }
 
-    package init(reasons: [String], isHopeless: Bool) {
+    package init(reasons: [String], isUnresolvable: Bool) {
         self.reasons = reasons
-        self.isHopeless = isHopeless
+        self.isUnresolvable = isUnresolvable
     }
 }
 
 /// The common refusals, worded as in Kubernetes. They are constants, so that thousands of nodes share one value.
 extension Refusal {
-    static let unschedulable = Refusal("node(s) were unschedulable", isHopeless: true)
-    static let untolerated = Refusal("node(s) had untolerated taint(s)", isHopeless: true)
-    static let selector = Refusal("node(s) didn't match Pod's node affinity/selector", isHopeless: true)
+    static let unschedulable = Refusal("node(s) were unschedulable", isUnresolvable: true)
+    static let untolerated = Refusal("node(s) had untolerated taint(s)", isUnresolvable: true)
+    static let selector = Refusal("node(s) didn't match Pod's node affinity/selector", isUnresolvable: true)
     static let ports = Refusal("node(s) didn't have free ports for the requested pod ports")
     static let spread = Refusal("node(s) didn't match pod topology spread constraints")
     static let spreadLabel = Refusal(
-        "node(s) didn't match pod topology spread constraints (missing required label)", isHopeless: true)
-    static let affinity = Refusal("node(s) didn't match pod affinity rules", isHopeless: true)
+        "node(s) didn't match pod topology spread constraints (missing required label)", isUnresolvable: true)
+    static let affinity = Refusal("node(s) didn't match pod affinity rules", isUnresolvable: true)
     static let antiAffinity = Refusal("node(s) didn't match pod anti-affinity rules")
     static let othersAntiAffinity = Refusal("node(s) didn't satisfy existing pods anti-affinity rules")
 }
@@ -75,7 +75,7 @@ package struct Cycle: Sendable {
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
         let room = snapshot.rooms[slot]
         guard pod.isCounted && room.isOpen && room.takes(pod.requests) else { return refusal(of: snapshot.slots[slot]) }
-        return isIndifferent ? nil : wishes(snapshot.slots[slot])
+        return isIndifferent ? nil : unmetConstraint(snapshot.slots[slot])
     }
 
     /// Simulates adding a pod to the node or removing one. The result is valid only for checks of this node.
@@ -107,7 +107,9 @@ package struct Cycle: Sendable {
     }
 
     /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.
-    private func wishes(_ node: NodeState) -> Refusal? { selector(node) ?? spreading(node) ?? neighbours(node) }
+    private func unmetConstraint(_ node: NodeState) -> Refusal? {
+        selector(node) ?? spreading(node) ?? neighbours(node)
+    }
 
     private func unschedulable(_ node: NodeState) -> Refusal? {
         guard node.view.unschedulable && !pod.tolerates(Self.cordon) else { return nil }
@@ -157,7 +159,7 @@ package struct Cycle: Sendable {
                     amount, node.requested.extended[name] ?? 0, room.extended[name] ?? 0, "Insufficient \(name)")
             }
         }
-        return reasons.isEmpty ? nil : Refusal(reasons: reasons, isHopeless: hopeless)
+        return reasons.isEmpty ? nil : Refusal(reasons: reasons, isUnresolvable: hopeless)
     }
 
     private func spreading(_ node: NodeState) -> Refusal? {

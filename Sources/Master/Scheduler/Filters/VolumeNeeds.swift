@@ -24,9 +24,9 @@ package struct PodClaim: Sendable, Hashable {
 }
 
 extension Refusal {
-    static let volumeAffinity = Refusal("node(s) didn't match PersistentVolume's node affinity", isHopeless: true)
-    static let noVolume = Refusal("node(s) didn't find available persistent volumes to bind", isHopeless: true)
-    static let noRoom = Refusal("node(s) did not have enough free storage", isHopeless: true)
+    static let volumeAffinity = Refusal("node(s) didn't match PersistentVolume's node affinity", isUnresolvable: true)
+    static let noVolume = Refusal("node(s) didn't find available persistent volumes to bind", isUnresolvable: true)
+    static let noRoom = Refusal("node(s) did not have enough free storage", isUnresolvable: true)
     static let volumeCount = Refusal("node(s) exceed max volume count")
     static let volumeInUse = Refusal(
         "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by "

@@ -71,19 +71,21 @@ package struct Constraints: Sendable {
 
     /// Reads a pod's node selector, affinities and spread constraints; nil if it has none.
     init?(_ spec: JSON, namespace: String, labels: [String: String]) {
-        let wishes = spec["affinity"] ?? .null
+        let affinityTree = spec["affinity"] ?? .null
         nodeSelector = spec["nodeSelector"]?.stringMap ?? [:]
         spread = (spec["topologySpreadConstraints"]?.elements ?? []).map { Spread($0, labels: labels) }
-        guard wishes.object?.isEmpty == false || !nodeSelector.isEmpty || !spread.isEmpty else { return nil }
-        nodeTerms = wishes["nodeAffinity", Self.required]?["nodeSelectorTerms"]?.array?.map(NodeTerm.init)
-        preferredNodes = (wishes["nodeAffinity", Self.preferred]?.elements ?? []).map {
+        guard affinityTree.object?.isEmpty == false || !nodeSelector.isEmpty || !spread.isEmpty else { return nil }
+        nodeTerms = affinityTree["nodeAffinity", Self.required]?["nodeSelectorTerms"]?.array?.map(NodeTerm.init)
+        preferredNodes = (affinityTree["nodeAffinity", Self.preferred]?.elements ?? []).map {
             Weighted(weight: $0["weight"]?.int ?? 0, term: NodeTerm($0["preference"] ?? .null))
         }
         func terms(_ kind: String) -> [PodTerm] {
-            (wishes[kind, Self.required]?.elements ?? []).map { PodTerm($0, namespace: namespace, labels: labels) }
+            (affinityTree[kind, Self.required]?.elements ?? []).map {
+                PodTerm($0, namespace: namespace, labels: labels)
+            }
         }
         func preferences(_ kind: String) -> [Weighted<PodTerm>] {
-            (wishes[kind, Self.preferred]?.elements ?? []).map {
+            (affinityTree[kind, Self.preferred]?.elements ?? []).map {
                 let term = PodTerm($0["podAffinityTerm"] ?? .null, namespace: namespace, labels: labels)
                 return Weighted(weight: $0["weight"]?.int ?? 0, term: term)
             }

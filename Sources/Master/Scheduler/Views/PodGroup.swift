@@ -9,24 +9,25 @@ struct PodProfile: Sendable, Hashable {
     private let labels: [String: String]
     private let isBeingDeleted: Bool
     /// A hash of the pod's `spec.affinity`; 0 if the pod has no pod affinity or anti-affinity.
-    private let wishes: Int
+    private let affinityHash: Int
     private let hash: Int
 
     init(_ namespace: String, _ labels: [String: String], isBeingDeleted: Bool, affinity: JSON?) {
         self.namespace = namespace
         self.labels = labels
         self.isBeingDeleted = isBeingDeleted
-        wishes = affinity?.hashValue ?? 0
+        affinityHash = affinity?.hashValue ?? 0
         var hasher = Hasher()
         hasher.combine(namespace)
         hasher.combine(labels)
         hasher.combine(isBeingDeleted)
-        hasher.combine(wishes)
+        hasher.combine(affinityHash)
         hash = hasher.finalize()
     }
 
     static func == (left: PodProfile, right: PodProfile) -> Bool {
-        left.hash == right.hash && left.wishes == right.wishes && left.isBeingDeleted == right.isBeingDeleted
+        left.hash == right.hash && left.affinityHash == right.affinityHash
+            && left.isBeingDeleted == right.isBeingDeleted
             && left.namespace == right.namespace && left.labels == right.labels
     }
 

@@ -22,9 +22,9 @@ package final class FairBudget: Sendable {
     /// All that is held.
     package var total: Int { state.withLock { $0.total } }
 
-    /// Takes `amount` for `party`, and returns false if that would exceed the party's fair share. A privileged party is
-    /// bound only by the total limit.
-    package func take(_ amount: Int, by party: String, isPrivileged: Bool = false) -> Bool {
+    /// Acquires `amount` for `party`, and returns false if that would exceed the party's fair share. A privileged party
+    /// is bound only by the total limit.
+    package func acquire(_ amount: Int, by party: String, isPrivileged: Bool = false) -> Bool {
         state.withLock { state in
             let own = state.held[party] ?? 0
             let free = limit - state.total
@@ -36,7 +36,7 @@ package final class FairBudget: Sendable {
         }
     }
 
-    package func give(_ amount: Int, by party: String) {
+    package func release(_ amount: Int, by party: String) {
         state.withLock { state in
             state.total -= amount
             let left = (state.held[party] ?? 0) - amount
@@ -57,12 +57,12 @@ final class BodyShare: Sendable {
         self.party = party
     }
 
-    deinit { budget.give(held, by: party) }
+    deinit { budget.release(held, by: party) }
 
     var held: Int { bytes.load(ordering: .relaxed) }
 
     func grow(by more: Int) -> Bool {
-        guard budget.take(more, by: party) else { return false }
+        guard budget.acquire(more, by: party) else { return false }
         bytes.wrappingAdd(more, ordering: .relaxed)
         return true
     }

@@ -13,7 +13,7 @@ struct AuditEntry: Sendable {
     let done: (@Sendable (Bool) -> Void)?
 }
 
-final class AuditCourier: Sendable {
+final class AuditSender: Sendable {
     /// Delivers a batch. A backend must call each entry's `done`, and then `finished`.
     typealias Backend = @Sendable ([AuditEntry], _ finished: @escaping @Sendable () -> Void) -> Void
 

@@ -25,12 +25,12 @@ private func cluster(_ count: Int, _ ends: Ends) -> Cluster {
 private func areEntered(_ cluster: Cluster) async throws {
     for replica in cluster.replicas {
         try await eventually("all are in the member list") {
-            await replica.enteredMembers().count == cluster.addresses.count
+            await replica.replicatedMembers().count == cluster.addresses.count
         }
     }
 }
 
-@Suite(.serialized) struct ProbationTests {
+@Suite(.serialized) struct FoundingCheckTests {
     @Test func `a voter whose disk was emptied does not start again under its ID`() async throws {
         let ends = Ends(), cluster = cluster(3, ends)
         try await cluster.startAll()

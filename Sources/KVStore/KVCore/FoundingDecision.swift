@@ -41,7 +41,7 @@ package enum FoundingAnswer: Hashable, Sendable {
 }
 
 /// Collects the other members' answers to a member with an empty disk, and derives a verdict.
-package struct Newcomer: Hashable, Sendable {
+package struct FoundingDecision: Hashable, Sendable {
     /// `open`: not decided yet. `isNew`: the member may start. `tookPart`: it may have lost its disk and must not
     /// start.
     package enum Verdict: Hashable, Sendable { case open, isNew, tookPart }
