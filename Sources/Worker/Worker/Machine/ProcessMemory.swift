@@ -23,9 +23,18 @@ package enum ProcessMemory {
                 do { try await Task.sleep(for: pause) } catch { return }
                 pause = every
                 releaseFilePages()
-                tern_trim_heaps(trimmedHeapBytesMax, freeBytesMin)
+                if isSmall { tern_trim_heaps(trimmedHeapBytesMax, freeBytesMin) }
             }
         }
+    }
+
+    /// Whether the heap may be small enough to trim. Asking malloc for its size would walk all free blocks, and block
+    /// other threads for a long time in a large process.
+    private static var isSmall: Bool {
+        guard case .success(let text) = Result(catching: { try Files.text("/proc/self/statm") }),
+            let residentPages = text.split(separator: " ").dropFirst().first.flatMap({ Int($0) })
+        else { return true }
+        return residentPages * Int(getpagesize()) <= 2 * trimmedHeapBytesMax
     }
 
     private static func releaseFilePages() {
