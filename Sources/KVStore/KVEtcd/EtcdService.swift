@@ -31,8 +31,8 @@ package struct EtcdConfiguration: Sendable {
     package var snapshotStall = TimeAmount.seconds(30)
     /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
-    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction may use only
-    /// what its parent leaves of this limit.
+    /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction has a lower
+    /// limit: the limit of its parent, minus the size of its parent.
     package var operationsMax = EtcdConfiguration.operationsMax
     package static let operationsMax = 128
     /// Larger requests that write are refused.
