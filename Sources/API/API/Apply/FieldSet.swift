@@ -18,6 +18,7 @@ package struct FieldSet: Sendable, Hashable {
         isMember = false
         for member in object {
             guard let child = FieldSet(fieldsV1: member.value) else { return nil }
+            // The key "." marks the path itself as a member, next to its children.
             if member.key == "." {
                 isMember = true
             } else {
@@ -60,7 +61,7 @@ package struct FieldSet: Sendable, Hashable {
     package func intersection(_ other: FieldSet) -> FieldSet {
         var result = FieldSet(isMember: isMember && other.isMember)
         for (step, child) in children {
-            if let same = other[step] { result.add(child.intersection(same), at: step) }
+            if let otherChild = other[step] { result.add(child.intersection(otherChild), at: step) }
         }
         return result
     }
@@ -69,23 +70,24 @@ package struct FieldSet: Sendable, Hashable {
     package var paths: [String] { paths(below: "") }
 
     private func paths(below prefix: String) -> [String] {
-        let own = isMember ? [prefix] : []
-        return own
+        let ownPath = isMember ? [prefix] : []
+        return ownPath
             + children.sorted { $0.key < $1.key }.flatMap { $0.value.paths(below: prefix + Self.text(of: $0.key)) }
     }
 
     /// Formats one step of a path for messages.
     static func text(of step: String) -> String {
-        let rest = String(step.dropFirst(2))
+        // Drops the prefix `f:`, `v:` or `k:`.
+        let payload = String(step.dropFirst(2))
         switch step.first {
-        case "f": return ".\(rest)"
-        case "v": return "[=\(rest)]"
+        case "f": return ".\(payload)"
+        case "v": return "[=\(payload)]"
         case "k":
             do {
-                let keys = try JSON.parse(rest).object?.map { "\($0.key)=\($0.value.text)" } ?? []
+                let keys = try JSON.parse(payload).object?.map { "\($0.key)=\($0.value.text)" } ?? []
                 return "[\(keys.joined(separator: ","))]"
-            } catch { return "[\(rest)]" }
-        default: return "[\(rest)]"
+            } catch { return "[\(payload)]" }
+        default: return "[\(payload)]"
         }
     }
 }

@@ -23,6 +23,7 @@ package struct FieldManager: Sendable, Hashable {
         self.fields = fields
     }
 
+    /// Parses one entry; nil if it is malformed.
     init?(_ entry: JSON) {
         guard let operation = entry["operation"]?.string, ["Apply", "Update"].contains(operation),
             let apiVersion = entry["apiVersion"]?.string, let fields = FieldSet(fieldsV1: entry["fieldsV1"] ?? .null)
@@ -32,6 +33,7 @@ package struct FieldManager: Sendable, Hashable {
             subresource: entry["subresource"]?.string ?? "", time: entry["time"]?.string, fields: fields)
     }
 
+    /// The entry as it is stored in `managedFields`.
     var tree: JSON {
         var entry: JSON = ["manager": .string(name), "operation": .string(operation), "apiVersion": .string(apiVersion)]
         entry["time"] = time.map { .string($0) }
@@ -42,13 +44,13 @@ package struct FieldManager: Sendable, Hashable {
     }
 
     /// Whether both entries identify the same manager, regardless of their fields.
-    func isSame(_ other: FieldManager) -> Bool {
+    func isSameManager(_ other: FieldManager) -> Bool {
         name == other.name && operation == other.operation && apiVersion == other.apiVersion
             && subresource == other.subresource
     }
 
     /// The manager's name in conflict messages.
-    var title: String {
+    var displayName: String {
         var text = Go.quote(name)
         if !subresource.isEmpty { text += " with subresource \(Go.quote(subresource))" }
         if operation == "Update" { text += " using \(apiVersion)" }
@@ -63,9 +65,9 @@ package struct ManagedFields: Sendable, Hashable {
     package init(_ managers: [FieldManager] = []) { self.managers = managers }
 
     /// Parses `metadata.managedFields`; nil if an entry is malformed.
-    package init?(_ tree: JSON?) {
+    package init?(_ json: JSON?) {
         var managers: [FieldManager] = []
-        for entry in tree?.elements ?? [] {
+        for entry in json?.elements ?? [] {
             guard let manager = FieldManager(entry) else { return nil }
             managers.append(manager)
         }
@@ -84,16 +86,16 @@ package struct ManagedFields: Sendable, Hashable {
     }
 
     func fields(of manager: FieldManager) -> FieldSet {
-        managers.first { $0.isSame(manager) }?.fields ?? FieldSet()
+        managers.first { $0.isSameManager(manager) }?.fields ?? FieldSet()
     }
 
-    func others(than manager: FieldManager) -> [FieldManager] { managers.filter { !$0.isSame(manager) } }
+    func others(than manager: FieldManager) -> [FieldManager] { managers.filter { !$0.isSameManager(manager) } }
 
-    /// Replaces the entry of `manager`, and removes the fields in `lost` from all other entries.
-    func changed(_ manager: FieldManager, othersLose lost: FieldSet) -> ManagedFields {
+    /// Replaces the entry of `manager`, and removes the fields in `removedFields` from all other entries.
+    func replacing(_ manager: FieldManager, removingFromOthers removedFields: FieldSet) -> ManagedFields {
         var result = others(than: manager).compactMap { other -> FieldManager? in
             var other = other
-            other.fields = other.fields.subtracting(lost)
+            other.fields = other.fields.subtracting(removedFields)
             return other.fields.isEmpty ? nil : other
         }
         if !manager.fields.isEmpty { result.append(manager) }
@@ -101,29 +103,29 @@ package struct ManagedFields: Sendable, Hashable {
     }
 
     /// The maximum number of entries with the operation `Update`.
-    package static let updatersMax = 10
-    private static let oldUpdaters = "ancient-changes"
+    package static let updateEntriesMax = 10
+    private static let combinedEntryName = "ancient-changes"
 
-    /// The entries with at most `updatersMax` of operation `Update`. To get there, the oldest `Update` entries of each
-    /// API version are merged into one entry named `ancient-changes`, as upstream does.
-    var withFewUpdaters: ManagedFields {
-        let updaters = managers.filter { $0.operation == "Update" }.sorted {
+    /// The entries with at most `updateEntriesMax` of operation `Update`. To get there, the oldest `Update` entries of
+    /// each API version are merged into one entry named `ancient-changes`, as upstream does.
+    var withCappedUpdateEntries: ManagedFields {
+        let updateEntries = managers.filter { $0.operation == "Update" }.sorted {
             ($0.time ?? "", $0.name, $0.subresource) < ($1.time ?? "", $1.name, $1.subresource)
         }
-        var excess = updaters.count - Self.updatersMax
+        var excess = updateEntries.count - Self.updateEntriesMax
         var kept = managers
-        var oldest: [String: FieldManager] = [:]
-        for updater in updaters where excess > 0 {
-            guard let before = oldest[updater.apiVersion] else {
-                oldest[updater.apiVersion] = updater
+        var oldestByVersion: [String: FieldManager] = [:]
+        for updateEntry in updateEntries where excess > 0 {
+            guard let oldest = oldestByVersion[updateEntry.apiVersion] else {
+                oldestByVersion[updateEntry.apiVersion] = updateEntry
                 continue
             }
-            let shared = FieldManager(
-                name: Self.oldUpdaters, operation: "Update", apiVersion: updater.apiVersion, time: updater.time,
-                fields: before.fields.union(updater.fields))
-            kept.removeAll { $0.isSame(before) || $0.isSame(updater) }
-            kept.append(shared)
-            oldest[updater.apiVersion] = shared
+            let combined = FieldManager(
+                name: Self.combinedEntryName, operation: "Update", apiVersion: updateEntry.apiVersion, time: updateEntry.time,
+                fields: oldest.fields.union(updateEntry.fields))
+            kept.removeAll { $0.isSameManager(oldest) || $0.isSameManager(updateEntry) }
+            kept.append(combined)
+            oldestByVersion[updateEntry.apiVersion] = combined
             excess -= 1
         }
         return ManagedFields(kept)

@@ -13,11 +13,12 @@ package struct ServerSideApply: Sendable {
     }
 
     /// The manager, subresource and time of a write.
-    package struct Call: Sendable {
+    package struct WriteContext: Sendable {
         package var manager: String
         package var subresource: String
         /// Whether the kind has a `status` subresource. If so, a write to the main resource owns nothing in `status`.
         package var hasStatus: Bool
+        /// The time of the write, in RFC 3339.
         package var now: String
 
         package init(manager: String, subresource: String, hasStatus: Bool, now: String) {
@@ -34,39 +35,46 @@ package struct ServerSideApply: Sendable {
         package var managers: ManagedFields
     }
 
-    private var fields: TypedFields { TypedFields(table: table) }
-    private var custom: CustomKind? { table.resource(kind: kind)?.custom }
+    /// The fields of another manager that an apply would change.
+    private struct Conflict {
+        var manager: FieldManager
+        var fields: FieldSet
+    }
+
+    private var typedFields: TypedFields { TypedFields(table: table) }
+    private var customKind: CustomKind? { table.resource(kind: kind)?.custom }
+    /// The type of a whole object of this kind.
     private var type: FieldType {
-        if let custom { return .structural(custom.schema, isResource: true) }
+        if let customKind { return .structural(customKind.schema, isResource: true) }
         return table.type(of: kind).map { .reference($0.id) } ?? .raw
     }
 
     /// Checks a configuration against its schema and normalizes it. Throws for unknown fields and wrong types.
-    private func checked(_ config: JSON) throws(StatusError) -> JSON {
-        let place = "(\(config.namespace)/\(config.name); \(kind.group)/\(kind.version), Kind=\(kind.kind))"
-        let found: CheckedObject
+    private func checkedConfiguration(_ config: JSON) throws(StatusError) -> JSON {
+        let objectDescription = "(\(config.namespace)/\(config.name); \(kind.group)/\(kind.version), Kind=\(kind.kind))"
+        let checked: CheckedObject
         do {
-            found =
-                if let custom { try table.check(config, as: custom, fillsDefaults: false) } else {
+            checked =
+                if let customKind { try table.check(config, as: customKind, fillsDefaults: false) } else {
                     try table.check(config, as: kind)
                 }
         } catch {
-            throw Status.badRequest("failed to create typed patch object \(place): \(error.message)")
+            throw Status.badRequest("failed to create typed patch object \(objectDescription): \(error.message)")
         }
-        let unknown = found.unknownPaths.map { ".\($0): field not declared in schema" }
-        let problems = unknown.isEmpty ? fields.duplicates(found.object, type, nil) : unknown
-        if problems.isEmpty { return found.object }
+        let unknown = checked.unknownPaths.map { ".\($0): field not declared in schema" }
+        let problems = unknown.isEmpty ? typedFields.duplicateKeyErrors(checked.object, type, nil) : unknown
+        if problems.isEmpty { return checked.object }
         throw Status.badRequest(
-            "failed to create typed patch object \(place): \(problems.joined(separator: "\n"))")
+            "failed to create typed patch object \(objectDescription): \(problems.joined(separator: "\n"))")
     }
 
     /// Merges a mutating policy's configuration into the object, without tracking ownership. Rejects a configuration
     /// that would replace an atomic list, map or struct, since its author would lose the other entries unknowingly.
     package func merged(_ config: JSON, into live: JSON) throws(StatusError) -> JSON {
-        let wanted = try checked(config)
-        let atomic = fields.atomics(wanted, type, nil)
-        if atomic.isEmpty { return fields.merged(live, wanted, type, nil) }
-        let list = atomic.joined(separator: ", ")
+        let desired = try checkedConfiguration(config)
+        let atomicPaths = typedFields.atomicPaths(desired, type, nil)
+        if atomicPaths.isEmpty { return typedFields.merged(live, desired, type, nil) }
+        let list = atomicPaths.joined(separator: ", ")
         throw Status.badRequest("invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: \(list)")
     }
 
@@ -74,93 +82,97 @@ package struct ServerSideApply: Sendable {
     /// configuration, checks the changed fields for conflicts, and removes the fields that this manager set before but
     /// now omits, unless another manager owns them too.
     package func apply(
-        _ config: JSON, to live: JSON?, _ managers: ManagedFields, _ call: Call, force: Bool
+        _ config: JSON, to live: JSON?, _ managers: ManagedFields, _ context: WriteContext, force: Bool
     ) throws(StatusError) -> Result {
-        let wanted = try checked(config)
+        let desired = try checkedConfiguration(config)
         var manager = FieldManager(
-            name: call.manager, operation: "Apply", apiVersion: kind.apiVersion, subresource: call.subresource)
-        let owned = owned(fields.fields(config, type, nil, containers: false), call)
+            name: context.manager, operation: "Apply", apiVersion: kind.apiVersion, subresource: context.subresource)
+        let appliedFields = ownableFields(typedFields.fieldSet(config, type, nil, includingContainers: false), context)
         guard let live else {
-            manager.fields = owned
-            manager.time = call.now
-            return Result(object: wanted, managers: ManagedFields([manager]).nonEmpty)
+            manager.fields = appliedFields
+            manager.time = context.now
+            return Result(object: desired, managers: ManagedFields([manager]).withoutEmptyEntries)
         }
-        let merged = fields.merged(live, wanted, type, nil)
-        let difference = fields.difference(live, merged, type, nil)
-        let changed = self.owned(difference.added.union(difference.modified), call)
-        let conflicts = managers.others(than: manager).map { ($0, $0.fields.intersection(changed)) }
-            .filter { !$0.1.isEmpty }
-        let isAllowed = force || isMigration(of: live, call, conflicts.map(\.1))
-        if !conflicts.isEmpty && !isAllowed { throw Self.refusal(conflicts) }
-        let others = managers.others(than: manager).reduce(FieldSet()) { $0.union($1.fields) }
-        let gone = managers.fields(of: manager).subtracting(owned)
-        let kept = others.union(owned)
-        let object = fields.removing(gone, keeping: kept, from: merged, type, nil) ?? .object([:])
+        let merged = typedFields.merged(live, desired, type, nil)
+        let difference = typedFields.difference(live, merged, type, nil)
+        let changed = ownableFields(difference.added.union(difference.modified), context)
+        let conflicts = managers.others(than: manager)
+            .map { Conflict(manager: $0, fields: $0.fields.intersection(changed)) }
+            .filter { !$0.fields.isEmpty }
+        let isAllowed = force || isClientSideApplyMigration(of: live, context, conflicts.map(\.fields))
+        if !conflicts.isEmpty && !isAllowed { throw Self.conflictError(conflicts) }
+        let ownedByOthers = managers.others(than: manager).reduce(FieldSet()) { $0.union($1.fields) }
+        let dropped = managers.fields(of: manager).subtracting(appliedFields)
+        let stillOwned = ownedByOthers.union(appliedFields)
+        let object = typedFields.removing(dropped, keeping: stillOwned, from: merged, type, nil) ?? .object([:])
         let hasChanged = object != live
-        let before = managers.managers.first { $0.isSame(manager) }
-        manager.fields = owned
-        manager.time = hasChanged ? call.now : before?.time
-        let lost = conflicts.reduce(fields.difference(live, object, type, nil).removed) { $0.union($1.1) }
-        return Result(object: object, managers: managers.changed(manager, othersLose: lost))
+        let previousEntry = managers.managers.first { $0.isSameManager(manager) }
+        manager.fields = appliedFields
+        manager.time = hasChanged ? context.now : previousEntry?.time
+        let removed = typedFields.difference(live, object, type, nil).removed
+        let lostByOthers = conflicts.reduce(removed) { $0.union($1.fields) }
+        return Result(object: object, managers: managers.replacing(manager, removingFromOthers: lostByOthers))
     }
 
-    private static let lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+    private static let lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 
     /// Whether this is kubectl moving from client-side to server-side apply: all conflicting fields are in its
     /// last-applied annotation. It may take those over without `force`.
-    private func isMigration(of live: JSON, _ call: Call, _ conflicts: [FieldSet]) -> Bool {
-        guard call.manager == "kubectl", let text = live.annotations[Self.lastApplied] else { return false }
+    private func isClientSideApplyMigration(of live: JSON, _ context: WriteContext, _ conflicts: [FieldSet]) -> Bool {
+        guard context.manager == "kubectl", let text = live.annotations[Self.lastAppliedAnnotation] else { return false }
         do {
-            let before = fields.fields(try JSON.parse(text), type, nil, containers: false)
-            return conflicts.allSatisfy { $0.subtracting(before).isEmpty }
+            let lastAppliedFields = typedFields.fieldSet(try JSON.parse(text), type, nil, includingContainers: false)
+            return conflicts.allSatisfy { $0.subtracting(lastAppliedFields).isEmpty }
         } catch {
             return false
         }
     }
 
-    private static func refusal(_ conflicts: [(FieldManager, FieldSet)]) -> StatusError {
+    private static func conflictError(_ conflicts: [Conflict]) -> StatusError {
         var causes: [StatusCause] = []
         var lines: [String] = []
-        let sorted = conflicts.sorted { $0.0.title < $1.0.title }
-        let count = sorted.reduce(0) { $0 + $1.1.paths.count }
-        for (manager, fields) in sorted {
-            let paths = fields.paths
+        let sorted = conflicts.sorted { $0.manager.displayName < $1.manager.displayName }
+        let count = sorted.reduce(0) { $0 + $1.fields.paths.count }
+        for conflict in sorted {
+            let manager = conflict.manager
+            let paths = conflict.fields.paths
             causes += paths.map {
-                StatusCause(reason: "FieldManagerConflict", message: "conflict with \(manager.title)", field: $0)
+                StatusCause(reason: "FieldManagerConflict", message: "conflict with \(manager.displayName)", field: $0)
             }
             lines.append(
                 count == 1
-                    ? "conflict with \(manager.title): \(paths.joined())"
-                    : "conflicts with \(manager.title):\n" + paths.map { "- \($0)" }.joined(separator: "\n"))
+                    ? "conflict with \(manager.displayName): \(paths.joined())"
+                    : "conflicts with \(manager.displayName):\n" + paths.map { "- \($0)" }.joined(separator: "\n"))
         }
-        let title = count == 1 ? "1 conflict" : "\(count) conflicts"
+        let countText = count == 1 ? "1 conflict" : "\(count) conflicts"
         return Status.failure(
-            "Conflict", "Apply failed with \(title): \(lines.joined(separator: "\n"))",
+            "Conflict", "Apply failed with \(countText): \(lines.joined(separator: "\n"))",
             details: Status.details(group: "", kind: "", causes: causes))
     }
 
     /// Returns `managedFields` after a write that is not an apply. Its manager owns the fields that it changed, and
     /// removed fields have no owner.
-    package func updated(_ managers: ManagedFields, from old: JSON?, to new: JSON, _ call: Call) -> ManagedFields {
-        let difference = fields.difference(old ?? .object([:]), new, type, nil)
-        let changed = owned(difference.added.union(difference.modified), call)
-        let removed = owned(difference.removed, call)
+    package func updated(_ managers: ManagedFields, from old: JSON?, to new: JSON, _ context: WriteContext) -> ManagedFields {
+        let difference = typedFields.difference(old ?? .object([:]), new, type, nil)
+        let changed = ownableFields(difference.added.union(difference.modified), context)
+        let removed = ownableFields(difference.removed, context)
         if changed.isEmpty && removed.isEmpty { return managers }
         var manager = FieldManager(
-            name: call.manager, operation: "Update", apiVersion: kind.apiVersion, subresource: call.subresource)
-        let before = managers.managers.first { $0.isSame(manager) }
-        manager.fields = (before?.fields ?? FieldSet()).subtracting(removed).union(changed)
-        manager.time = changed.isEmpty ? before?.time : call.subresource == "scale" ? nil : call.now
-        return managers.changed(manager, othersLose: changed.union(removed)).withFewUpdaters
+            name: context.manager, operation: "Update", apiVersion: kind.apiVersion, subresource: context.subresource)
+        let previousEntry = managers.managers.first { $0.isSameManager(manager) }
+        manager.fields = (previousEntry?.fields ?? FieldSet()).subtracting(removed).union(changed)
+        let changeTime: String? = context.subresource == "scale" ? nil : context.now
+        manager.time = changed.isEmpty ? previousEntry?.time : changeTime
+        return managers.replacing(manager, removingFromOthers: changed.union(removed)).withCappedUpdateEntries
     }
 
     /// The initial ownership of an object without `managedFields`: `before-first-apply` owns its fields.
-    package func first(_ live: JSON, hasStatus: Bool) -> ManagedFields {
-        let call = Call(manager: "before-first-apply", subresource: "", hasStatus: hasStatus, now: "")
-        let all = owned(fields.difference([:], live, type, nil).added, call)
+    package func initialManagedFields(_ live: JSON, hasStatus: Bool) -> ManagedFields {
+        let context = WriteContext(manager: "before-first-apply", subresource: "", hasStatus: hasStatus, now: "")
+        let all = ownableFields(typedFields.difference([:], live, type, nil).added, context)
         let manager = FieldManager(
-            name: call.manager, operation: "Update", apiVersion: kind.apiVersion, fields: all)
-        return ManagedFields([manager]).nonEmpty
+            name: context.manager, operation: "Update", apiVersion: kind.apiVersion, fields: all)
+        return ManagedFields([manager]).withoutEmptyEntries
     }
 
     private static let systemMetadata = [
@@ -169,10 +181,12 @@ package struct ServerSideApply: Sendable {
     ]
 
     /// Removes the fields that cannot have an owner, and those that a write to this subresource does not change.
-    private func owned(_ all: FieldSet, _ call: Call) -> FieldSet {
+    private func ownableFields(_ all: FieldSet, _ context: WriteContext) -> FieldSet {
         var result = FieldSet()
         for (step, child) in all.children where !["f:apiVersion", "f:kind"].contains(step) {
-            if call.subresource == "status" ? step != "f:status" : step == "f:status" && call.hasStatus { continue }
+            let isStatus = step == "f:status"
+            let isIgnored = context.subresource == "status" ? !isStatus : (isStatus && context.hasStatus)
+            if isIgnored { continue }
             var child = child
             if step == "f:metadata" {
                 child.isMember = false
@@ -185,5 +199,5 @@ package struct ServerSideApply: Sendable {
 }
 
 extension ManagedFields {
-    fileprivate var nonEmpty: ManagedFields { ManagedFields(managers.filter { !$0.fields.isEmpty }) }
+    fileprivate var withoutEmptyEntries: ManagedFields { ManagedFields(managers.filter { !$0.fields.isEmpty }) }
 }

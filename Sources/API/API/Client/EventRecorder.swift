@@ -44,71 +44,77 @@ package struct ObjectReference: Sendable, Hashable {
     }
 }
 
-/// Counts recent events and decides whether to create an Event or update one. Time and serial numbers are arguments.
+/// Counts recent events and decides whether to create an Event or update one. The time is an argument.
 package struct EventCounter: Sendable {
-    package static let factsMax = 4096
+    /// The maximum number of distinct events that are remembered.
+    package static let trackedEventsMax = 4096
+    private static let messageLengthMax = 1024
     /// The properties by which a repeated event is recognized.
-    private struct Fact: Hashable {
-        var about: ObjectReference
+    private struct EventKey: Hashable {
+        var involvedObject: ObjectReference
         var reason: String
         var message: String
         var component: String
     }
     /// The Event object of a repeated event: its name, its count, and its first and last time in milliseconds.
-    private struct Count {
+    private struct EventSeries {
         var name: String
         var count: Int64
-        var first: Int64
-        var last: Int64
+        var firstTime: Int64
+        var lastTime: Int64
     }
     /// The API write that records one event.
     package enum Write: Sendable, Hashable {
         case create(JSON)
         /// A patch that updates the count of an existing Event. `otherwise` is created if that Event is gone.
-        case count(namespace: String, name: String, JSON, otherwise: JSON)
+        case incrementCount(namespace: String, name: String, JSON, otherwise: JSON)
     }
-    private var counts: [Fact: Count] = [:]
+    private var seriesByKey: [EventKey: EventSeries] = [:]
 
     package init() {}
 
+    /// Counts one occurrence and returns the write that records it. `now` is in milliseconds since 1970.
     package mutating func record(
-        _ about: ObjectReference, warning: Bool, reason: String, message: String, component: String, host: String,
+        _ involvedObject: ObjectReference, warning: Bool, reason: String, message: String, component: String, host: String,
         now: Int64
     ) -> Write {
-        var bare = about
-        bare.resourceVersion = ""
-        let fact = Fact(about: bare, reason: reason, message: message, component: component)
-        let namespace = about.namespace.isEmpty ? "default" : about.namespace
-        var known =
-            counts[fact]
-            ?? Count(
-                name: "\(about.name).\(String(UInt64(bitPattern: now &* 1_000_000 &+ Int64(counts.count)), radix: 16))",
-                count: 0, first: now, last: now)
-        known.count += 1
-        known.last = now
-        if counts.count >= Self.factsMax { forgetOld(now) }
-        counts[fact] = known
+        var unversioned = involvedObject
+        unversioned.resourceVersion = ""
+        let key = EventKey(involvedObject: unversioned, reason: reason, message: message, component: component)
+        let namespace = involvedObject.namespace.isEmpty ? "default" : involvedObject.namespace
+        var series = seriesByKey[key] ?? EventSeries(name: newEventName(involvedObject, now: now), count: 0, firstTime: now, lastTime: now)
+        series.count += 1
+        series.lastTime = now
+        if seriesByKey.count >= Self.trackedEventsMax { evictOldest() }
+        seriesByKey[key] = series
         let event: JSON = [
             "kind": "Event", "apiVersion": "v1",
-            "metadata": ["name": .string(known.name), "namespace": .string(namespace)],
-            "involvedObject": about.tree, "reason": .string(reason), "message": .string(String(message.prefix(1024))),
-            "type": warning ? "Warning" : "Normal", "count": .int(known.count),
+            "metadata": ["name": .string(series.name), "namespace": .string(namespace)],
+            "involvedObject": involvedObject.tree, "reason": .string(reason), "message": .string(String(message.prefix(Self.messageLengthMax))),
+            "type": warning ? "Warning" : "Normal", "count": .int(series.count),
             "source": host.isEmpty
                 ? ["component": .string(component)] : ["component": .string(component), "host": .string(host)],
-            "firstTimestamp": .string(Timestamp.seconds(known.first)),
-            "lastTimestamp": .string(Timestamp.seconds(known.last)),
+            "firstTimestamp": .string(Timestamp.seconds(series.firstTime)),
+            "lastTimestamp": .string(Timestamp.seconds(series.lastTime)),
             "reportingComponent": .string(component), "reportingInstance": .string(host)
         ]
-        guard known.count > 1 else { return .create(event) }
-        let patch: JSON = ["count": .int(known.count), "lastTimestamp": .string(Timestamp.seconds(now))]
-        return .count(namespace: namespace, name: known.name, patch, otherwise: event)
+        guard series.count > 1 else { return .create(event) }
+        let patch: JSON = ["count": .int(series.count), "lastTimestamp": .string(Timestamp.seconds(now))]
+        return .incrementCount(namespace: namespace, name: series.name, patch, otherwise: event)
+    }
+
+    /// The object's name and the time in nanoseconds, in hexadecimal. Adding the number of remembered events tells
+    /// apart events of the same millisecond.
+    private func newEventName(_ involvedObject: ObjectReference, now: Int64) -> String {
+        let suffix = UInt64(bitPattern: now &* 1_000_000 &+ Int64(seriesByKey.count))
+        return "\(involvedObject.name).\(String(suffix, radix: 16))"
     }
 
     /// Forgets the half of the events that occurred least recently.
-    private mutating func forgetOld(_ now: Int64) {
-        let times = counts.values.map(\.last).sorted()
-        let middle = times[times.count / 2]
-        counts = counts.filter { $0.value.last > middle }
+    private mutating func evictOldest() {
+        let times = seriesByKey.values.map(\.lastTime).sorted()
+        let median = times[times.count / 2]
+        seriesByKey = seriesByKey.filter { $0.value.lastTime > median }
     }
 }
 
@@ -116,50 +122,51 @@ package struct EventCounter: Sendable {
 /// order.
 package final class EventRecorder: Sendable {
     /// A queue of writes with its own task. All events about one object use the same queue.
-    private typealias Lane = AsyncStream<(EventCounter.Write, any ObjectClient)>
+    private typealias WriteQueue = AsyncStream<(EventCounter.Write, any ObjectClient)>
 
     /// The number of concurrent writes. A single writer would fall behind the scheduler, whose bindings are committed
     /// in batches.
-    private static let laneCount = 8
-    /// The maximum number of events that wait in one lane; beyond it the oldest is dropped.
+    private static let queueCount = 8
+    /// The maximum number of events that wait in one queue; beyond it the oldest is dropped.
     package static let backlogMax = 1000
     private let component: String
     private let host: String
     private let now: @Sendable () -> Int64
     private let counter = Mutex(EventCounter())
-    private let lanes: [Lane.Continuation]
+    private let queues: [WriteQueue.Continuation]
 
     /// `component` is what `kubectl describe` shows under From; `now` gives milliseconds since 1970.
     package init(component: String, host: String = "", now: @escaping @Sendable () -> Int64) {
         self.component = component
         self.host = host
         self.now = now
-        lanes = (0..<Self.laneCount).map { _ in
-            let (stream, continuation) = Lane.makeStream(bufferingPolicy: .bufferingNewest(Self.backlogMax))
+        queues = (0..<Self.queueCount).map { _ in
+            let (stream, continuation) = WriteQueue.makeStream(bufferingPolicy: .bufferingNewest(Self.backlogMax))
             Task { for await (write, client) in stream { await Self.perform(write, client) } }
             return continuation
         }
     }
 
-    deinit { for lane in lanes { lane.finish() } }
+    deinit { for queue in queues { queue.finish() } }
 
     package func record(
-        _ about: ObjectReference, warning: Bool = false, reason: String, message: String, component: String? = nil,
+        _ involvedObject: ObjectReference, warning: Bool = false, reason: String, message: String, component: String? = nil,
         through client: any ObjectClient
     ) {
         let write = counter.withLock {
             $0.record(
-                about, warning: warning, reason: reason, message: message, component: component ?? self.component,
+                involvedObject, warning: warning, reason: reason, message: message, component: component ?? self.component,
                 host: host, now: now())
         }
-        lanes[Int(FNV.hash(about.name.utf8) % UInt64(Self.laneCount))].yield((write, client))
+        let queueIndex = Int(FNV.hash(involvedObject.name.utf8) % UInt64(Self.queueCount))
+        queues[queueIndex].yield((write, client))
     }
 
     private static func perform(_ write: EventCounter.Write, _ client: any ObjectClient) async {
         do throws(StatusError) {
             switch write {
             case .create(let event): _ = try await client.create(.events, namespace: event.namespace, event)
-            case .count(let namespace, let name, let patch, let event):
+            case .incrementCount(let namespace, let name, let patch, let event):
                 do throws(StatusError) {
                     _ = try await client.patch(
                         .events, namespace: namespace, name: name, subresource: nil, type: .merge, patch)

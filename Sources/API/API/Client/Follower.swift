@@ -22,7 +22,7 @@ package struct InformerScope: Sendable, Hashable {
 }
 
 /// An update that a follower delivers.
-package enum FollowerNews<Item: Sendable>: Sendable {
+package enum FollowerEvent<Item: Sendable>: Sendable {
     /// All objects of the collection at this revision. Any object that is not among them has been deleted.
     case listed([Item], resourceVersion: String)
     case changed(WatchEvent)
@@ -32,66 +32,69 @@ package enum FollowerNews<Item: Sendable>: Sendable {
 
 /// Delivers the objects of a collection and their changes for as long as `run` runs.
 package struct Follower<Item: Sendable>: Sendable {
-    private static var pageItems: Int { 500 }
+    private static var pageSize: Int { 500 }
     private let client: any ObjectClient
     private let scope: InformerScope
-    private let item: @Sendable (JSON) -> Item?
-    private let tell: @Sendable (FollowerNews<Item>) -> Void
+    private let transform: @Sendable (JSON) -> Item?
+    private let onEvent: @Sendable (FollowerEvent<Item>) -> Void
 
     /// `item` converts each listed object, page by page, so that a long list is never in memory as JSON all at once. It
-    /// returns nil to skip the object.
+    /// returns nil to skip the object. Watch events are not converted. `onEvent` is called on the task of `run`.
     package init(
         _ client: any ObjectClient, _ scope: InformerScope, item: @escaping @Sendable (JSON) -> Item?,
-        tell: @escaping @Sendable (FollowerNews<Item>) -> Void
+        onEvent: @escaping @Sendable (FollowerEvent<Item>) -> Void
     ) {
         self.client = client
         self.scope = scope
-        self.item = item
-        self.tell = tell
+        transform = item
+        self.onEvent = onEvent
     }
 
     /// Lists and watches until the task is cancelled.
     package func run() async {
         var backoff = FollowerBackoff()
         // The revision up to which all changes were delivered; empty if a list is needed first.
-        var version = ""
+        var revision = ""
         while !Task.isCancelled {
-            let began = ContinuousClock.now
+            let attemptStart = ContinuousClock.now
             do {
-                if version.isEmpty { version = try await list() }
-                try await watch(from: &version)
+                if revision.isEmpty { revision = try await list() }
+                try await watch(from: &revision)
             } catch let error as StatusError where error.isExpired {
-                version = ""
+                revision = ""
             } catch {
-                if !Task.isCancelled { tell(.failed(error)) }
+                if !Task.isCancelled { onEvent(.failed(error)) }
             }
-            let seconds = backoff.seconds(after: ContinuousClock.now - began)
-            do { try await Task.sleep(for: .seconds(seconds * Double.random(in: 0.5...1))) } catch { return }
+            let seconds = backoff.seconds(after: ContinuousClock.now - attemptStart)
+            let jitter = Double.random(in: 0.5...1)
+            do { try await Task.sleep(for: .seconds(seconds * jitter)) } catch { return }
         }
     }
 
+    /// Lists all pages, delivers them as one event, and returns the revision of the list.
     private func list() async throws(StatusError) -> String {
         var options = ListOptions(
-            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, limit: Self.pageItems)
+            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, limit: Self.pageSize)
         var items: [Item] = []
         while true {
             let page = try await client.list(scope.resource, namespace: scope.namespace, options)
-            items += page.items.compactMap(item)
+            items += page.items.compactMap(transform)
             options.continueToken = page.continueToken
             if page.continueToken.isEmpty {
-                tell(.listed(items, resourceVersion: page.resourceVersion))
+                onEvent(.listed(items, resourceVersion: page.resourceVersion))
                 return page.resourceVersion
             }
         }
     }
 
-    private func watch(from version: inout String) async throws {
+    /// Delivers changes until the watch ends, and advances `revision` with each of them.
+    private func watch(from revision: inout String) async throws {
         let options = ListOptions(
-            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, resourceVersion: version)
+            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, resourceVersion: revision)
         for try await event in try await client.watch(scope.resource, namespace: scope.namespace, options) {
             if Task.isCancelled { return }
-            tell(.changed(event))
-            if !event.resourceVersion.isEmpty { version = event.resourceVersion }
+            onEvent(.changed(event))
+            if !event.resourceVersion.isEmpty { revision = event.resourceVersion }
         }
     }
 }
@@ -104,10 +107,10 @@ package struct FollowerBackoff: Sendable {
 
     package init() {}
 
-    /// Returns the next delay. `held` is how long the last attempt lasted. The delay doubles if that was less than a
-    /// second, and is reset otherwise.
-    package mutating func seconds(after held: Duration) -> Double {
-        seconds = held >= .seconds(1) ? Self.secondsMin : min(seconds * 2, Self.secondsMax)
+    /// Returns the next delay. `attemptDuration` is how long the last attempt lasted. The delay doubles if that was
+    /// less than a second, and is reset otherwise.
+    package mutating func seconds(after attemptDuration: Duration) -> Double {
+        seconds = attemptDuration >= .seconds(1) ? Self.secondsMin : min(seconds * 2, Self.secondsMax)
         return seconds
     }
 }

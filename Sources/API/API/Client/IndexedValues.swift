@@ -36,12 +36,12 @@ package struct IndexedValues<Value: Sendable>: Sendable {
         guard let entries else { return old }
         let (oldEntries, newEntries) = (old.map(entries) ?? [], value.map(entries) ?? [])
         if oldEntries == newEntries { return old }
-        let (before, after) = (Set(oldEntries), Set(newEntries))
-        for entry in before.subtracting(after) {
+        let (oldSet, newSet) = (Set(oldEntries), Set(newEntries))
+        for entry in oldSet.subtracting(newSet) {
             index[entry]?.remove(key)
             if index[entry]?.isEmpty == true { index[entry] = nil }
         }
-        for entry in after.subtracting(before) { index[entry, default: []].insert(key) }
+        for entry in newSet.subtracting(oldSet) { index[entry, default: []].insert(key) }
         return old
     }
 }

@@ -57,7 +57,7 @@ package final class Informer<Value: Sendable>: Sendable {
                 let item: @Sendable (JSON) -> (String, Value)? = { [transform] object in
                     transform(object).map { (Self.key(of: object), $0) }
                 }
-                await Follower(client, scope, item: item) { self.take($0) }.run()
+                await Follower(client, scope, item: item) { self.handle($0) }.run()
             }
         }
     }
@@ -114,7 +114,7 @@ package final class Informer<Value: Sendable>: Sendable {
     /// The revision that the local copy shows.
     package var resourceVersion: String { state.withLock { $0.resourceVersion } }
     /// The number of relists after the first list; for metrics and tests.
-    package var relists: Int { state.withLock { max(0, $0.lists - 1) } }
+    package var relists: Int { state.withLock { max(0, $0.listCount - 1) } }
 
     /// The key of an object: `namespace/name`, or `name` if it is cluster-scoped.
     package static func key(of object: JSON) -> String {
@@ -129,19 +129,20 @@ extension Informer where Value == JSON {
     }
 }
 
+/// The mutable state of an `Informer`, which its lock protects.
 struct InformerState<Value: Sendable> {
     var values: IndexedValues<Value>
     var hasSynced = false
     var syncWaiters: [CheckedContinuation<Void, Never>] = []
     var task: Task<Void, Never>?
     var resourceVersion = ""
-    var lists = 0
+    var listCount = 0
 }
 
 // Handling the follower's updates.
 extension Informer {
-    private func take(_ news: FollowerNews<(String, Value)>) {
-        switch news {
+    private func handle(_ event: FollowerEvent<(String, Value)>) {
+        switch event {
         case .listed(let items, let version): replace(with: Dictionary(items, uniquingKeysWith: { $1 }), at: version)
         case .changed(.added(let object)), .changed(.modified(let object)): apply(object, transform(object))
         case .changed(.deleted(let object)): apply(object, nil)
@@ -151,14 +152,14 @@ extension Informer {
         }
     }
 
-    private func replace(with found: [String: Value], at version: String) {
+    private func replace(with listed: [String: Value], at version: String) {
         commit { state in
-            let gone = state.values.keys.filter { found[$0] == nil }
-            let removed = gone.compactMap { state.set($0, nil) }
-            let kept = Array(found.keys).sorted().compactMap { state.set($0, found[$0]) }
+            let missingKeys = state.values.keys.filter { listed[$0] == nil }
+            let deletions = missingKeys.compactMap { state.set($0, nil) }
+            let upserts = Array(listed.keys).sorted().compactMap { state.set($0, listed[$0]) }
             state.resourceVersion = version
-            state.lists += 1
-            return removed + kept
+            state.listCount += 1
+            return deletions + upserts
         }
         let waiters = state.withLock { state in
             state.hasSynced = true

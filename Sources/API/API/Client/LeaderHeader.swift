@@ -3,6 +3,7 @@
 
 package enum LeaderHeader {
     package static let name = "tern-leader"
+    /// The header's values: the master knows a leader, or it knows none.
     package static let known = "known"
     package static let none = "none"
 }

@@ -1,5 +1,5 @@
 // The Lease object that shows which master leads a control loop. It has no other effect: Raft elects the leader, and
-// the fence in the loop's client stops the writes of a former leader. A new leader takes the Lease over without waiting
+// the loop's client rejects writes once its Raft term is over. A new leader takes the Lease over without waiting
 // for it to expire.
 
 /// Keeps a Lease in `kube-system` up to date between `run` and cancellation.
@@ -26,6 +26,7 @@ package struct LeaderLease: Sendable {
                 "metadata": ["name": .string(name), "namespace": "kube-system"]
             ]
         if lease["spec", "holderIdentity"]?.string != holder {
+            // The first holder of a new Lease has 0 transitions.
             lease["spec", "leaseTransitions"] = .int((lease["spec", "leaseTransitions"]?.int ?? -1) + 1)
             lease["spec", "acquireTime"] = time
             lease["spec", "holderIdentity"] = .string(holder)

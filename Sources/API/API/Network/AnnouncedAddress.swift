@@ -5,16 +5,17 @@ package enum AnnouncedAddress {
     /// The annotation that lists the addresses, separated by commas.
     package static let annotation = "tern.local/announced-addresses"
 
+    /// The value of the annotation for these addresses.
     package static func text(_ addresses: [String]) -> String { addresses.joined(separator: ",") }
 
     /// The addresses that are both in the annotation and in the status. The annotation alone is not trusted, because
     /// any user who may edit the Service can write it.
     package static func all(of service: JSON) -> [String] {
         guard service["spec", "type"] == "LoadBalancer", let text = service.annotations[annotation] else { return [] }
-        let named = Set(text.split(separator: ",").map(String.init))
+        let annotated = Set(text.split(separator: ",").map(String.init))
         return (service["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { entry in
             guard entry["ipMode"]?.string != "Proxy", let address = entry["ip"]?.string else { return nil }
-            return named.contains(address) ? address : nil
+            return annotated.contains(address) ? address : nil
         }
     }
 }

@@ -19,7 +19,8 @@ package struct NodeKeys: Hashable, Sendable {
         (self.trusted, self.issuers, self.tokens) = (trusted, issuers, tokens)
     }
 
-    private static let names: [(String, any WritableKeyPath<Self, [String]> & Sendable)] = [
+    /// The list-valued properties, with their names in the annotation.
+    private static let listFields: [(String, any WritableKeyPath<Self, [String]> & Sendable)] = [
         ("trusted", \.trusted), ("issuers", \.issuers)
     ]
 
@@ -30,14 +31,15 @@ package struct NodeKeys: Hashable, Sendable {
             let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard pair.count == 2 else { continue }
             if pair[0] == "tokens" { tokens = String(pair[1]) }
-            for (name, path) in Self.names where pair[0] == name {
+            for (name, path) in Self.listFields where pair[0] == name {
                 self[keyPath: path] = pair[1].split(separator: ",").map(String.init)
             }
         }
     }
 
+    /// The value of the annotation: `trusted=a,b issuers=a tokens=id`.
     package var text: String {
-        let lists = Self.names.map { "\($0)=\(self[keyPath: $1].joined(separator: ","))" }
+        let lists = Self.listFields.map { "\($0)=\(self[keyPath: $1].joined(separator: ","))" }
         return (lists + ["tokens=\(tokens)"]).joined(separator: " ")
     }
 }

@@ -28,8 +28,8 @@ package struct NetworkedPod: Sendable, Hashable {
 package struct PodIsolation: Sendable, Hashable {
     package let namespace: String
     private let selector: MatchSelector
-    private let closesIngress: Bool
-    private let closesEgress: Bool
+    private let isolatesIngress: Bool
+    private let isolatesEgress: Bool
 
     /// Reads a NetworkPolicy; nil if it is being deleted.
     package init?(_ policy: JSON) {
@@ -37,13 +37,13 @@ package struct PodIsolation: Sendable, Hashable {
         let types = (policy["spec", "policyTypes"]?.elements ?? ["Ingress"]).compactMap(\.string)
         namespace = policy.namespace
         selector = MatchSelector(policy["spec", "podSelector"] ?? [:])
-        (closesIngress, closesEgress) = (types.contains("Ingress"), types.contains("Egress"))
+        (isolatesIngress, isolatesEgress) = (types.contains("Ingress"), types.contains("Egress"))
     }
 
     /// Denies all traffic in each isolated direction for which the masters have sent no rules yet.
-    fileprivate func close(_ rules: inout PodFirewall.Pod) {
-        if closesIngress && rules.ingress == nil { rules.ingress = [] }
-        if closesEgress && rules.egress == nil { rules.egress = [] }
+    fileprivate func denyByDefault(_ rules: inout PodFirewall.Pod) {
+        if isolatesIngress && rules.ingress == nil { rules.ingress = [] }
+        if isolatesEgress && rules.egress == nil { rules.egress = [] }
     }
 
     fileprivate func selects(_ pod: NetworkedPod) -> Bool {
@@ -55,19 +55,19 @@ package struct PodIsolation: Sendable, Hashable {
 package struct NodeFirewall: Sendable {
     private var pods: [String: NetworkedPod] = [:]
     /// Whether `pods` contains every pod that runs on the node.
-    private var isComplete = false
+    private var knowsAllPods = false
     /// The policies that selected a pod when the node first saw it, by pod ID. They isolate the pod until the masters
     /// send its rules. A later policy takes effect only with the masters' rules, so the traffic that it allows is never
     /// interrupted.
-    private var first: [String: Set<PodIsolation>] = [:]
+    private var initialPolicies: [String: Set<PodIsolation>] = [:]
 
     package init() {}
 
     /// Replaces the known pods with all pods that are running.
     package mutating func set(_ all: [NetworkedPod]) {
         pods = Dictionary(all.map { ($0.id, $0) }) { $1 }
-        first = first.filter { pods[$0.key] != nil }
-        isComplete = true
+        initialPolicies = initialPolicies.filter { pods[$0.key] != nil }
+        knowsAllPods = true
     }
 
     /// Adds a pod that is about to start, and removes its addresses from all other pods.
@@ -77,18 +77,20 @@ package struct NodeFirewall: Sendable {
     }
 
     /// Returns the rules to enforce, by the pods' current addresses. They are the masters' rules, plus "deny all" for
-    /// each direction that a policy in `first` isolates while the masters have sent no rule for it. `policies` is nil
-    /// until the NetworkPolicies are known.
-    package mutating func rules(_ masters: PodFirewall, _ policies: Set<PodIsolation>?) -> PodFirewall {
-        var firewall = masters
+    /// each direction that a policy in `initialPolicies` isolates while the masters have sent no rule for it.
+    /// `policies` is nil until the NetworkPolicies are known.
+    package mutating func rules(_ fromMasters: PodFirewall, _ policies: Set<PodIsolation>?) -> PodFirewall {
+        var firewall = fromMasters
         firewall.named = nil
-        if isComplete && masters.named != nil { firewall.pods = [:] }
+        if knowsAllPods && fromMasters.named != nil { firewall.pods = [:] }
         for pod in pods.values {
-            if let policies, first[pod.id] == nil { first[pod.id] = policies.filter { $0.selects(pod) } }
-            let closing = (first[pod.id] ?? []).filter { $0.selects(pod) && policies?.contains($0) == true }
+            if let policies, initialPolicies[pod.id] == nil { initialPolicies[pod.id] = policies.filter { $0.selects(pod) } }
+            let isolating = (initialPolicies[pod.id] ?? []).filter { $0.selects(pod) && policies?.contains($0) == true }
             for address in pod.addresses {
-                var rules = (masters.named.map { $0[pod.id] } ?? masters.pods[address]) ?? PodFirewall.Pod()
-                for policy in closing { policy.close(&rules) }
+                // Masters of earlier releases send rules only by address.
+                let received = fromMasters.named.map { $0[pod.id] } ?? fromMasters.pods[address]
+                var rules = received ?? PodFirewall.Pod()
+                for policy in isolating { policy.denyByDefault(&rules) }
                 firewall.pods[address] = rules == PodFirewall.Pod() ? nil : rules
             }
         }

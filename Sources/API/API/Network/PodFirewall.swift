@@ -60,86 +60,89 @@ package struct PodFirewall: Sendable, Hashable {
 
     /// The name of a node's ConfigMap. If the result would exceed 253 bytes, only the end of the node's name is used.
     package static func name(of node: String) -> String {
-        let start = "network-policy."
-        let rest = node.utf8.count + start.utf8.count <= 253 ? node : String(node.suffix(200))
-        return start + rest.drop { $0 == "-" || $0 == "." }
+        let namePrefix = "network-policy."
+        let fits = node.utf8.count + namePrefix.utf8.count <= Names.subdomainLengthMax
+        let nodePart = fits ? node : String(node.suffix(200))
+        return namePrefix + nodePart.drop { $0 == "-" || $0 == "." }
     }
 }
 
 /// Conversion to and from a ConfigMap.
 extension PodFirewall {
-    /// The data of the ConfigMap. Peers that several rules share are written once.
+    /// The data of the ConfigMap. Each distinct list of peers is written once, under `sets`; a rule refers to it by
+    /// index.
     package var data: JSON {
-        var (sets, places): ([JSON], [[String]: Int]) = ([], [:])
+        var peerSets: [JSON] = []
+        var peerSetIndexes: [[String]: Int] = [:]
         let rules = rules.map { rule -> JSON in
-            var tree: JSON = [:]
+            var json: JSON = [:]
             if let peers = rule.peers {
-                if places[peers] == nil {
-                    places[peers] = sets.count
-                    sets.append(.array(peers.map { .string($0) }))
+                if peerSetIndexes[peers] == nil {
+                    peerSetIndexes[peers] = peerSets.count
+                    peerSets.append(.array(peers.map { .string($0) }))
                 }
-                tree["peers"] = .int(Int64(places[peers] ?? 0))
+                json["peers"] = .int(Int64(peerSetIndexes[peers] ?? 0))
             }
-            if !rule.except.isEmpty { tree["except"] = .array(rule.except.map { .string($0) }) }
-            if let ports = rule.ports { tree["ports"] = .array(ports.map(\.tree)) }
-            return tree
+            if !rule.except.isEmpty { json["except"] = .array(rule.except.map { .string($0) }) }
+            if let ports = rule.ports { json["ports"] = .array(ports.map(\.json)) }
+            return json
         }
-        func list(_ pods: [String: Pod], by key: String) -> JSON {
+        func encodePods(_ pods: [String: Pod], by key: String) -> JSON {
             .array(
                 pods.sorted { $0.key < $1.key }.map { name, pod -> JSON in
-                    var tree: JSON = [key: .string(name)]
-                    tree["ingress"] = pod.ingress.map { .array($0.map { .int(Int64($0)) }) }
-                    tree["egress"] = pod.egress.map { .array($0.map { .int(Int64($0)) }) }
-                    return tree
+                    var json: JSON = [key: .string(name)]
+                    json["ingress"] = pod.ingress.map { .array($0.map { .int(Int64($0)) }) }
+                    json["egress"] = pod.egress.map { .array($0.map { .int(Int64($0)) }) }
+                    return json
                 })
         }
-        var text: JSON = ["sets": .array(sets), "rules": .array(rules), "pods": list(pods, by: "address")]
-        text["named"] = named.map { list($0, by: "pod") }
-        return [Self.dataKey: .string(String(decoding: text.serialized(), as: UTF8.self))]
+        var document: JSON = ["sets": .array(peerSets), "rules": .array(rules), "pods": encodePods(pods, by: "address")]
+        document["named"] = named.map { encodePods($0, by: "pod") }
+        return [Self.dataKey: .string(String(decoding: document.serialized(), as: UTF8.self))]
     }
 
     /// Parses a ConfigMap; nil if it contains no firewall. A rule that cannot be read allows nothing.
-    package init?(_ map: JSON) {
-        guard let text = map["data", Self.dataKey]?.string else { return nil }
-        let tree: JSON
-        do { tree = try JSON.parse(Array(text.utf8)) } catch { return nil }
-        let sets = (tree["sets"]?.elements ?? []).map { $0.elements.compactMap(\.string) }
-        rules = (tree["rules"]?.elements ?? []).map { rule in
-            let peers = rule["peers"]?.int.map { number in
-                sets.indices.contains(Int(clamping: number)) ? sets[Int(clamping: number)] : []
+    package init?(_ configMap: JSON) {
+        guard let text = configMap["data", Self.dataKey]?.string else { return nil }
+        let json: JSON
+        do { json = try JSON.parse(Array(text.utf8)) } catch { return nil }
+        let peerSets = (json["sets"]?.elements ?? []).map { $0.elements.compactMap(\.string) }
+        rules = (json["rules"]?.elements ?? []).map { rule in
+            let peers = rule["peers"]?.int.map { index in
+                peerSets.indices.contains(Int(clamping: index)) ? peerSets[Int(clamping: index)] : []
             }
             return Rule(
                 peers: peers, except: (rule["except"]?.elements ?? []).compactMap(\.string),
                 ports: rule["ports"]?.array?.compactMap(Ports.init))
         }
-        let count = Int64(rules.count)
-        func numbers(_ tree: JSON?) -> [Int]? {
-            tree?.array?.compactMap(\.int).filter { (0..<count).contains($0) }.map { Int($0) }
+        let ruleCount = Int64(rules.count)
+        func ruleIndexes(_ json: JSON?) -> [Int]? {
+            json?.array?.compactMap(\.int).filter { (0..<ruleCount).contains($0) }.map { Int($0) }
         }
-        func pods(_ list: [JSON], by key: String) -> [String: Pod] {
-            list.reduce(into: [:]) { found, pod in
+        func decodePods(_ list: [JSON], by key: String) -> [String: Pod] {
+            list.reduce(into: [:]) { result, pod in
                 guard let name = pod[key]?.string else { return }
-                found[name] = Pod(ingress: numbers(pod["ingress"]), egress: numbers(pod["egress"]))
+                result[name] = Pod(ingress: ruleIndexes(pod["ingress"]), egress: ruleIndexes(pod["egress"]))
             }
         }
-        self.pods = pods(tree["pods"]?.elements ?? [], by: "address")
-        named = tree["named"].map { pods($0.elements, by: "pod") }
+        self.pods = decodePods(json["pods"]?.elements ?? [], by: "address")
+        named = json["named"].map { decodePods($0.elements, by: "pod") }
     }
 }
 
 extension PodFirewall.Ports {
-    fileprivate var tree: JSON {
-        var tree: JSON = ["protocol": .string(transport)]
-        tree["from"] = range.map { .int($0.lowerBound) }
-        tree["to"] = range.map { .int($0.upperBound) }
-        return tree
+    fileprivate var json: JSON {
+        var json: JSON = ["protocol": .string(transport)]
+        json["from"] = range.map { .int($0.lowerBound) }
+        json["to"] = range.map { .int($0.upperBound) }
+        return json
     }
 
-    fileprivate init?(_ tree: JSON) {
-        guard let transport = tree["protocol"]?.string else { return nil }
+    fileprivate init?(_ json: JSON) {
+        guard let transport = json["protocol"]?.string else { return nil }
         self.transport = transport
-        guard let from = tree["from"]?.int else { return }
-        guard let to = tree["to"]?.int, from <= to else { return nil }
+        guard let from = json["from"]?.int else { return }
+        guard let to = json["to"]?.int, from <= to else { return nil }
         range = from...to
     }
 }

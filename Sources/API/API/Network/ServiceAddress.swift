@@ -2,9 +2,9 @@
 // allocates the address; the control loops repair it.
 
 package enum ServiceAddress {
-    package static let family = "ipaddress.kubernetes.io/ip-family"
-    package static let managedBy = "ipaddress.kubernetes.io/managed-by"
-    /// The value of `managedBy` on addresses of Services.
+    package static let familyLabel = "ipaddress.kubernetes.io/ip-family"
+    package static let managedByLabel = "ipaddress.kubernetes.io/managed-by"
+    /// The value of `managedByLabel` on addresses of Services.
     package static let allocator = "ipallocator.k8s.io"
 
     /// Builds the IPAddress object. The server sets its uid and creation time.
@@ -14,7 +14,7 @@ package enum ServiceAddress {
             "metadata": [
                 "name": .string(address),
                 "labels": [
-                    family: address.utf8.contains(UInt8(ascii: ":")) ? "IPv6" : "IPv4", managedBy: .string(allocator)
+                    familyLabel: address.utf8.contains(UInt8(ascii: ":")) ? "IPv6" : "IPv4", managedByLabel: .string(allocator)
                 ]
             ],
             "spec": [

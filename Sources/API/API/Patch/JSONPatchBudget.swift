@@ -16,57 +16,58 @@ struct JSONPatchBudget {
     /// An upper bound of the tree's depth.
     private var depth: Int
 
-    init(for tree: JSON) { depth = tree.depth }
+    init(for document: JSON) { depth = document.depth }
 
-    private static func refusal(_ what: String) -> StatusError { Status.tooLarge("The JSON patch \(what)") }
+    private static func tooLarge(_ problem: String) -> StatusError { Status.tooLarge("The JSON patch \(problem)") }
 
     /// Charges the members and elements that are visited to resolve `path`.
-    mutating func walk(_ path: [String], in tree: JSON) throws(StatusError) {
-        var here: JSON? = tree
+    mutating func chargeLookup(_ path: [String], in document: JSON) throws(StatusError) {
+        var current: JSON? = document
         for key in path {
-            switch here {
+            switch current {
             case .object(let object): steps += object.count
             case .array(let values): steps += values.count
             default: return
             }
-            here = here?.at([key])
+            current = current?.value(atPointer: [key])
         }
-        guard steps <= Self.stepsMax else { throw Self.refusal("changes too much: limit is \(Self.stepsMax) steps") }
+        guard steps <= Self.stepsMax else { throw Self.tooLarge("changes too much: limit is \(Self.stepsMax) steps") }
     }
 
     /// Charges the serialized size of a value that is copied.
-    mutating func copy(_ value: JSON) throws(StatusError) {
-        copiedBytes += value.textBytes(atMost: Self.copiedBytesMax - copiedBytes + 1)
+    mutating func chargeCopy(_ value: JSON) throws(StatusError) {
+        copiedBytes += value.approximateSize(atMost: Self.copiedBytesMax - copiedBytes + 1)
         guard copiedBytes <= Self.copiedBytesMax else {
-            throw Self.refusal("copies too much: limit is \(Self.copiedBytesMax) bytes")
+            throw Self.tooLarge("copies too much: limit is \(Self.copiedBytesMax) bytes")
         }
     }
 
     /// Checks the depth limit for inserting `value` at a path with `level` keys.
-    mutating func place(_ value: JSON, at level: Int, in tree: JSON) throws(StatusError) {
+    mutating func checkInsertDepth(_ value: JSON, at level: Int, in document: JSON) throws(StatusError) {
         let bound = level + value.depth
-        try raise(tree) { _ in bound }
+        try updateDepth(document) { _ in bound }
     }
 
-    /// Checks the depth limit for moving or copying a value from a path with `from` keys to one with `level` keys.
-    mutating func move(from: Int, to level: Int, in tree: JSON) throws(StatusError) {
-        try raise(tree) { $0 - from + level }
+    /// Checks the depth limit for moving or copying a value from a path with `sourceLevel` keys to one with `level`
+    /// keys.
+    mutating func checkMoveDepth(from sourceLevel: Int, to level: Int, in document: JSON) throws(StatusError) {
+        try updateDepth(document) { $0 - sourceLevel + level }
     }
 
     /// Updates `depth` for one operation, and throws if the tree gets too deep. `bound` computes an upper bound of the
     /// new depth from the old one. After many moves that bound may be far too high, so the tree is measured again
     /// before the patch is refused.
-    private mutating func raise(_ tree: JSON, _ bound: (Int) -> Int) throws(StatusError) {
-        var next = bound(depth)
-        if next > JSON.depthMax {
+    private mutating func updateDepth(_ document: JSON, _ bound: (Int) -> Int) throws(StatusError) {
+        var newDepth = bound(depth)
+        if newDepth > JSON.depthMax {
             measurements += 1
-            depth = tree.depth
-            next = bound(depth)
-            guard measurements <= Self.measurementsMax, next <= JSON.depthMax else {
-                throw Self.refusal("nests too deep: limit is \(JSON.depthMax)")
+            depth = document.depth
+            newDepth = bound(depth)
+            guard measurements <= Self.measurementsMax, newDepth <= JSON.depthMax else {
+                throw Self.tooLarge("nests too deep: limit is \(JSON.depthMax)")
             }
         }
-        depth = max(depth, next)
+        depth = max(depth, newDepth)
     }
 }
 
@@ -81,15 +82,16 @@ extension JSON {
     }
 
     /// The approximate serialized size. Counting stops at `limit`.
-    func textBytes(atMost limit: Int) -> Int {
+    func approximateSize(atMost limit: Int) -> Int {
+        // The small constants stand for quotes, brackets and separators. A number, Boolean or null counts as 4 bytes.
         var total = 2
         switch self {
         case .string(let text): total += text.utf8.count
         case .array(let values):
-            for value in values where total < limit { total += 1 + value.textBytes(atMost: limit - total) }
+            for value in values where total < limit { total += 1 + value.approximateSize(atMost: limit - total) }
         case .object(let object):
             for member in object.members where total < limit {
-                total += member.key.utf8.count + 4 + member.value.textBytes(atMost: limit - total)
+                total += member.key.utf8.count + 4 + member.value.approximateSize(atMost: limit - total)
             }
         default: total += 2
         }

@@ -45,9 +45,9 @@ package enum Patch {
         }
         var result = object
         var budget = JSONPatchBudget(for: object)
-        for (index, tree) in operations.enumerated() {
-            warnings += unknownMembers(of: tree, at: index, room: Self.warningsMax - warnings.count)
-            guard let operation = JSONPatchOperation(tree), try operation.apply(to: &result, &budget) else {
+        for (index, entry) in operations.enumerated() {
+            warnings += unknownMemberWarnings(of: entry, at: index, limit: Self.warningsMax - warnings.count)
+            guard let operation = JSONPatchOperation(entry), try operation.apply(to: &result, &budget) else {
                 throw Status.failure(
                     "Invalid", "the server rejected our request due to an error in our request", details: [:])
             }
@@ -58,9 +58,9 @@ package enum Patch {
     /// The maximum number of unknown members that are reported.
     private static let warningsMax = 100
 
-    private static func unknownMembers(of operation: JSON, at index: Int, room: Int) -> [String] {
-        guard room > 0, let members = operation.object?.members else { return [] }
-        return members.lazy.map(\.key).filter { !["op", "path", "from", "value"].contains($0) }.prefix(room).map {
+    private static func unknownMemberWarnings(of operation: JSON, at index: Int, limit: Int) -> [String] {
+        guard limit > 0, let members = operation.object?.members else { return [] }
+        return members.lazy.map(\.key).filter { !["op", "path", "from", "value"].contains($0) }.prefix(limit).map {
             "json patch unknown field \"[\(index)].\($0)\""
         }
     }
@@ -76,12 +76,13 @@ struct JSONPatchOperation {
     private let kind: Kind
     private let path: [String]
 
-    init?(_ tree: JSON) {
-        guard let path = tree["path"]?.string.flatMap(Self.pointer) else { return nil }
+    /// Parses an operation; nil if it is malformed.
+    init?(_ json: JSON) {
+        guard let path = json["path"]?.string.flatMap(Self.parsePointer) else { return nil }
         self.path = path
-        let value = tree["value"] ?? .null
-        let from = tree["from"]?.string.flatMap(Self.pointer)
-        switch (tree["op"]?.string, from) {
+        let value = json["value"] ?? .null
+        let from = json["from"]?.string.flatMap(Self.parsePointer)
+        switch (json["op"]?.string, from) {
         case ("add", _): kind = .add(value)
         case ("replace", _): kind = .replace(value)
         case ("test", _): kind = .test(value)
@@ -93,7 +94,7 @@ struct JSONPatchOperation {
     }
 
     /// Splits a JSON Pointer (RFC 6901) into keys; nil if it is malformed.
-    private static func pointer(_ text: String) -> [String]? {
+    private static func parsePointer(_ text: String) -> [String]? {
         if text.isEmpty { return [] }
         guard text.hasPrefix("/") else { return nil }
         return text.dropFirst().split(separator: "/", omittingEmptySubsequences: false).map {
@@ -102,54 +103,53 @@ struct JSONPatchOperation {
     }
 
     /// Applies the operation. Returns false if it does not fit the tree; throws if the budget is exceeded.
-    func apply(to tree: inout JSON, _ budget: inout JSONPatchBudget) throws(StatusError) -> Bool {
-        try budget.walk(path, in: tree)
+    func apply(to document: inout JSON, _ budget: inout JSONPatchBudget) throws(StatusError) -> Bool {
+        try budget.chargeLookup(path, in: document)
         switch kind {
         case .add(let value):
-            try budget.place(value, at: path.count, in: tree)
-            return tree.insert(value, at: path[...])
+            try budget.checkInsertDepth(value, at: path.count, in: document)
+            return document.insert(value, at: path[...])
         case .replace(let value):
-            try budget.place(value, at: path.count, in: tree)
-            return tree.replace(value, at: path[...])
-        case .test(let value): return (tree.at(path[...]) ?? .null) == value
-        case .remove: return tree.remove(at: path[...])
+            try budget.checkInsertDepth(value, at: path.count, in: document)
+            return document.replace(value, at: path[...])
+        case .test(let value): return (document.value(atPointer: path[...]) ?? .null) == value
+        case .remove: return document.remove(at: path[...])
         case .copy(let from):
-            try budget.walk(from, in: tree)
-            guard let value = tree.at(from[...]) else { return false }
-            try budget.copy(value)
-            try budget.move(from: from.count, to: path.count, in: tree)
-            return tree.insert(value, at: path[...])
+            try budget.chargeLookup(from, in: document)
+            guard let value = document.value(atPointer: from[...]) else { return false }
+            try budget.chargeCopy(value)
+            try budget.checkMoveDepth(from: from.count, to: path.count, in: document)
+            return document.insert(value, at: path[...])
         case .move(let from):
-            try budget.walk(from, in: tree)
-            try budget.move(from: from.count, to: path.count, in: tree)
-            guard !path.starts(with: from) || path.count == from.count, let value = tree.at(from[...]),
-                tree.remove(at: from[...])
-            else { return false }
-            return tree.insert(value, at: path[...])
+            try budget.chargeLookup(from, in: document)
+            try budget.checkMoveDepth(from: from.count, to: path.count, in: document)
+            let movesIntoItself = path.starts(with: from) && path.count != from.count
+            guard !movesIntoItself, let value = document.value(atPointer: from[...]), document.remove(at: from[...]) else { return false }
+            return document.insert(value, at: path[...])
         }
     }
 }
 
 /// Reading and changing by JSON pointer.
 extension JSON {
-    func at(_ path: ArraySlice<String>) -> JSON? {
-        var here = self
+    func value(atPointer path: ArraySlice<String>) -> JSON? {
+        var current = self
         for key in path {
-            switch here {
+            switch current {
             case .object(let object):
                 guard let value = object[key] else { return nil }
-                here = value
+                current = value
             case .array(let values):
-                guard let index = Self.index(key, limit: values.count) else { return nil }
-                here = values[index]
+                guard let index = Self.arrayIndex(key, limit: values.count) else { return nil }
+                current = values[index]
             default: return nil
             }
         }
-        return here
+        return current
     }
 
     /// Parses an array index below `limit`. A negative index counts from the end, as upstream's library allows.
-    private static func index(_ key: String, limit: Int) -> Int? {
+    private static func arrayIndex(_ key: String, limit: Int) -> Int? {
         guard let number = Int(key) else { return nil }
         let index = number < 0 ? number &+ limit : number
         return (0..<limit).contains(index) ? index : nil
@@ -157,7 +157,7 @@ extension JSON {
 
     /// Runs `change` on the container that holds the last key of `path`. Returns false if that container does not
     /// exist.
-    private mutating func reach(_ path: ArraySlice<String>, _ change: (inout JSON, String) -> Bool) -> Bool {
+    private mutating func modifyParent(_ path: ArraySlice<String>, _ change: (inout JSON, String) -> Bool) -> Bool {
         guard let first = path.first else { return false }
         if path.count == 1 { return change(&self, first) }
         switch self {
@@ -166,28 +166,29 @@ extension JSON {
             // Clearing `self` leaves a single reference to the storage, so that the change copies nothing.
             self = .null
             defer { self = .object(object) }
-            return object.modify(first) { $0.reach(path.dropFirst(), change) }
+            return object.modify(first) { $0.modifyParent(path.dropFirst(), change) }
         case .array(var values):
-            guard let index = Self.index(first, limit: values.count) else { return false }
+            guard let index = Self.arrayIndex(first, limit: values.count) else { return false }
             self = .null
             defer { self = .array(values) }
-            return values[index].reach(path.dropFirst(), change)
+            return values[index].modifyParent(path.dropFirst(), change)
         default: return false
         }
     }
 
+    /// Like `replace` and `remove`, returns false if the path does not exist. The key `-` appends to an array.
     fileprivate mutating func insert(_ value: JSON, at path: ArraySlice<String>) -> Bool {
         if path.isEmpty {
             self = value
             return true
         }
-        return reach(path) { container, key in
+        return modifyParent(path) { container, key in
             switch container {
             case .object:
                 container[key] = value
                 return true
             case .array(var values):
-                guard let index = key == "-" ? values.count : Self.index(key, limit: values.count + 1) else {
+                guard let index = key == "-" ? values.count : Self.arrayIndex(key, limit: values.count + 1) else {
                     return false
                 }
                 container = .null
@@ -204,13 +205,13 @@ extension JSON {
             self = value
             return true
         }
-        return reach(path) { container, key in
+        return modifyParent(path) { container, key in
             switch container {
             case .object:
                 container[key] = value
                 return true
             case .array(var values):
-                guard let index = Self.index(key, limit: values.count) else { return false }
+                guard let index = Self.arrayIndex(key, limit: values.count) else { return false }
                 container = .null
                 values[index] = value
                 container = .array(values)
@@ -221,14 +222,14 @@ extension JSON {
     }
 
     fileprivate mutating func remove(at path: ArraySlice<String>) -> Bool {
-        reach(path) { container, key in
+        modifyParent(path) { container, key in
             switch container {
             case .object(let object):
                 guard object[key] != nil else { return false }
                 container[key] = nil
                 return true
             case .array(var values):
-                guard let index = Self.index(key, limit: values.count) else { return false }
+                guard let index = Self.arrayIndex(key, limit: values.count) else { return false }
                 container = .null
                 values.remove(at: index)
                 container = .array(values)

@@ -27,15 +27,15 @@ struct StrategicMerge {
         switch patch["$patch"] {
         case nil: break
         case .string("replace"):
-            var whole = patch
-            whole["$patch"] = nil
-            return cleaned(.object(whole))
+            var replacement = patch
+            replacement["$patch"] = nil
+            return withoutDirectives(.object(replacement))
         case .string("delete"): return nil
         case .string("merge"): break
         case let other?:
             throw Status.badRequest("unknown patch type: \(Go.value(other)) in map: \(Go.value(.object(patch)))")
         }
-        var result = MemberTable(try retained(patch, target))
+        var result = MemberTable(try applyingRetainKeys(patch, target))
         var directives = MemberTable(JSONObject(uniqueMembers: patch.members.filter { $0.key.hasPrefix("$") }))
         for change in patch where !change.key.hasPrefix("$") {
             try apply(change, order: directives[Self.orderPrefix + change.key], to: &result, schema?.field(change.key))
@@ -45,7 +45,7 @@ struct StrategicMerge {
     }
 
     /// Applies `$retainKeys`: returns `target` with only the keys that the directive lists.
-    private func retained(_ patch: JSONObject, _ target: JSONObject) throws(StatusError) -> JSONObject {
+    private func applyingRetainKeys(_ patch: JSONObject, _ target: JSONObject) throws(StatusError) -> JSONObject {
         guard let retain = patch["$retainKeys"] else { return target }
         guard let keys = retain.array?.compactMap(\.string) else {
             throw Status.badRequest("invalid patch format: $retainKeys must be a list")
@@ -80,9 +80,9 @@ struct StrategicMerge {
     {
         for change in patch where change.key.hasPrefix(Self.deletePrefix) {
             let name = String(change.key.dropFirst(Self.deletePrefix.count))
-            guard let gone = change.value.array, let old = result[name]?.array else { continue }
-            let places = ValuePlaces(gone)
-            result[name] = .array(old.filter { !places.contains($0) })
+            guard let toDelete = change.value.array, let old = result[name]?.array else { continue }
+            let deleted = ValueIndex(toDelete)
+            result[name] = .array(old.filter { !deleted.contains($0) })
         }
         let orders = patch.members.filter { $0.key.hasPrefix(Self.orderPrefix) }
         if orders.isEmpty { return }
@@ -108,12 +108,12 @@ struct StrategicMerge {
     }
 
     /// Removes directives and nulls from a patch value, for a field that the object does not have yet.
-    private func cleaned(_ value: JSON) -> JSON {
+    private func withoutDirectives(_ value: JSON) -> JSON {
         switch value {
         case .object(let object):
             let kept = object.members.filter { !$0.key.hasPrefix("$") && !$0.value.isNull }
-            return .object(JSONObject(uniqueMembers: kept.map { .init(key: $0.key, value: cleaned($0.value)) }))
-        case .array(let values): return .array(values.map(cleaned))
+            return .object(JSONObject(uniqueMembers: kept.map { .init(key: $0.key, value: withoutDirectives($0.value)) }))
+        case .array(let values): return .array(values.map(withoutDirectives))
         default: return value
         }
     }
@@ -126,10 +126,10 @@ extension StrategicMerge {
     ) throws(StatusError)
         -> [JSON]
     {
-        guard let field, field.mergesPatch else { return patch.map(cleaned) }
+        guard let field, field.mergesPatch else { return patch.map(withoutDirectives) }
         if let key = field.mergeKey { return try mergeObjects(patch, into: old, field, key, order) }
-        let places = ValuePlaces(old)
-        let merged = old + patch.filter { !places.contains($0) }
+        let existing = ValueIndex(old)
+        let merged = old + patch.filter { !existing.contains($0) }
         return ordered(merged, by: order ?? .array(patch), key: nil, serverOrder: old)
     }
 
@@ -142,33 +142,33 @@ extension StrategicMerge {
         var items = patch
         if items.contains(where: { $0["$patch"] == "replace" }) {
             items.removeAll { $0["$patch"] == "replace" }
-            return items.map(cleaned)
+            return items.map(withoutDirectives)
         }
-        let gone = ValuePlaces(
-            try items.filter { $0["$patch"] == "delete" }.map { (item) throws(StatusError) in try mergeValue(item, key)
+        let toDelete = ValueIndex(
+            try items.filter { $0["$patch"] == "delete" }.map { (item) throws(StatusError) in try mergeKeyValue(item, key)
             })
-        result.removeAll { $0[key].map(gone.contains) == true }
-        var places: [JSON: Int] = [:]
-        for (place, item) in result.enumerated() {
-            if let name = item[key], places[name] == nil { places[name] = place }
+        result.removeAll { $0[key].map(toDelete.contains) == true }
+        var indexByKey: [JSON: Int] = [:]
+        for (index, item) in result.enumerated() {
+            if let keyValue = item[key], indexByKey[keyValue] == nil { indexByKey[keyValue] = index }
         }
         for item in items where item["$patch"] != "delete" {
-            let wanted = try mergeValue(item, key)
+            let keyValue = try mergeKeyValue(item, key)
             guard case .object(let change) = item else { continue }
-            let existing = places[wanted].flatMap { result[$0].object } ?? [:]
+            let existing = indexByKey[keyValue].flatMap { result[$0].object } ?? [:]
             let merged = try merge(change, into: existing, schema(of: field)) ?? .null
-            if let place = places[wanted] {
-                result[place] = merged
+            if let index = indexByKey[keyValue] {
+                result[index] = merged
             } else {
-                places[wanted] = result.count
+                indexByKey[keyValue] = result.count
                 result.append(merged)
             }
         }
-        let named = order ?? .array(items.filter { $0["$patch"] != "delete" })
-        return ordered(result, by: named, key: key, serverOrder: old)
+        let elementOrder = order ?? .array(items.filter { $0["$patch"] != "delete" })
+        return ordered(result, by: elementOrder, key: key, serverOrder: old)
     }
 
-    private func mergeValue(_ item: JSON, _ key: String) throws(StatusError) -> JSON {
+    private func mergeKeyValue(_ item: JSON, _ key: String) throws(StatusError) -> JSON {
         if let value = item[key] { return value }
         throw Status.badRequest("map: \(Go.value(item)) does not contain declared merge key: \(key)")
     }
@@ -177,35 +177,36 @@ extension StrategicMerge {
     /// `serverOrder`.
     private func ordered(_ values: [JSON], by order: JSON?, key: String?, serverOrder: [JSON]) -> [JSON] {
         guard let order = order?.array else { return values }
-        let name = { (value: JSON) in key.flatMap { value[$0] } ?? value }
-        let wanted = ValuePlaces(order.map(name))
-        var rest: [JSON] = []
-        var placed: [JSON?] = order.map { _ in nil }
+        // An element is identified by the value of its merge key, or else by its whole value.
+        let identity = { (value: JSON) in key.flatMap { value[$0] } ?? value }
+        let requestedOrder = ValueIndex(order.map(identity))
+        var otherElements: [JSON] = []
+        var orderedElements: [JSON?] = order.map { _ in nil }
         for value in values {
-            if let place = wanted.first(name(value)), placed[place] == nil {
-                placed[place] = value
+            if let index = requestedOrder.firstIndex(of: identity(value)), orderedElements[index] == nil {
+                orderedElements[index] = value
             } else {
-                rest.append(value)
+                otherElements.append(value)
             }
         }
-        return interleaved(placed.compactMap { $0 }, rest, ValuePlaces(serverOrder.map(name)), name)
+        return interleaved(orderedElements.compactMap { $0 }, otherElements, ValueIndex(serverOrder.map(identity)), identity)
     }
 
-    /// Interleaves two lists and keeps the order within each. An element of `rest` goes before the first element of
-    /// `placed` that followed it in the server's list.
-    private func interleaved(_ placed: [JSON], _ rest: [JSON], _ server: ValuePlaces, _ name: (JSON) -> JSON) -> [JSON]
+    /// Interleaves two lists and keeps the order within each. An element of `otherElements` goes before the first
+    /// element of `orderedElements` that followed it in the server's list.
+    private func interleaved(_ orderedElements: [JSON], _ otherElements: [JSON], _ serverPositions: ValueIndex, _ identity: (JSON) -> JSON) -> [JSON]
     {
         var result: [JSON] = []
-        var rest = rest[...]
-        for value in placed {
-            if let place = server.first(name(value)) {
-                while let first = rest.first, let other = server.first(name(first)), other < place {
+        var otherElements = otherElements[...]
+        for value in orderedElements {
+            if let index = serverPositions.firstIndex(of: identity(value)) {
+                while let first = otherElements.first, let other = serverPositions.firstIndex(of: identity(first)), other < index {
                     result.append(first)
-                    rest = rest.dropFirst()
+                    otherElements = otherElements.dropFirst()
                 }
             }
             result.append(value)
         }
-        return result + rest
+        return result + otherElements
     }
 }

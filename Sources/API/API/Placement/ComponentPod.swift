@@ -3,10 +3,13 @@
 
 package enum ComponentPod {
     package static let namespace = "kube-system"
+    /// The annotation that marks a mirror pod.
     package static let mirror = "kubernetes.io/config.mirror"
+    /// The annotation that says where a pod came from.
     package static let source = "kubernetes.io/config.source"
     /// The value of the `source` annotation on these pods. Static pods have `file` or `http` there.
     package static let program = "tern"
+    /// The label that has the value `masterTier` or `workerTier`.
     package static let label = "tier"
     package static let masterTier = "control-plane"
     package static let workerTier = "node"
@@ -15,5 +18,5 @@ package enum ComponentPod {
         pod.namespace == namespace && pod.annotations[source] == program && pod.annotations[mirror] != nil
     }
 
-    package static func isOfMaster(_ pod: JSON) -> Bool { isComponent(pod) && pod.labels[label] == masterTier }
+    package static func isControlPlane(_ pod: JSON) -> Bool { isComponent(pod) && pod.labels[label] == masterTier }
 }

@@ -2,7 +2,7 @@
 // worker also rejects them in its flags, so that the operator notices at once. Pure.
 
 package enum KubeletLabels {
-    private static let own: Set<String> = [
+    private static let allowedKeys: Set<String> = [
         "kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch", "beta.kubernetes.io/os",
         "beta.kubernetes.io/arch",
         "beta.kubernetes.io/instance-type", "node.kubernetes.io/instance-type",
@@ -15,12 +15,12 @@ package enum KubeletLabels {
         keys.filter { key in
             guard let slash = key.firstIndex(of: "/") else { return false }
             let domain = key[..<slash]
-            func isIn(_ domains: [String]) -> Bool {
+            func isInDomains(_ domains: [String]) -> Bool {
                 domains.contains { domain == $0 || domain.hasSuffix("." + $0) }
             }
-            if isIn(["node-restriction.kubernetes.io"]) { return true }
-            if own.contains(key) || isIn(["kubelet.kubernetes.io", "node.kubernetes.io"]) { return false }
-            return isIn(["kubernetes.io", "k8s.io"])
+            if isInDomains(["node-restriction.kubernetes.io"]) { return true }
+            if allowedKeys.contains(key) || isInDomains(["kubelet.kubernetes.io", "node.kubernetes.io"]) { return false }
+            return isInDomains(["kubernetes.io", "k8s.io"])
         }.sorted()
     }
 }

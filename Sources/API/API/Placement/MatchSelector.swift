@@ -24,10 +24,10 @@ package struct MatchExpression: Sendable, Hashable {
         self.values = values
     }
 
-    package init(_ tree: JSON) {
-        key = tree["key"]?.string ?? ""
-        operation = Operator(rawValue: tree["operator"]?.string ?? "") ?? .never
-        values = tree["values"]?.elements.compactMap(\.string) ?? []
+    package init(_ json: JSON) {
+        key = json["key"]?.string ?? ""
+        operation = Operator(rawValue: json["operator"]?.string ?? "") ?? .never
+        values = json["values"]?.elements.compactMap(\.string) ?? []
     }
 
     package func matches(_ labels: [String: String]) -> Bool {
@@ -42,11 +42,11 @@ package struct MatchExpression: Sendable, Hashable {
         }
     }
 
-    private func compare(_ labels: [String: String], _ order: (Int64, Int64) -> Bool) -> Bool {
-        guard let have = labels[key].flatMap({ Int64($0) }), let bound = values.first.flatMap({ Int64($0) }) else {
+    private func compare(_ labels: [String: String], _ isOrdered: (Int64, Int64) -> Bool) -> Bool {
+        guard let actual = labels[key].flatMap({ Int64($0) }), let bound = values.first.flatMap({ Int64($0) }) else {
             return false
         }
-        return order(have, bound)
+        return isOrdered(actual, bound)
     }
 }
 
@@ -56,14 +56,14 @@ package struct MatchSelector: Sendable, Hashable {
 
     package init(requirements: [MatchExpression]?) { self.requirements = requirements }
 
-    package init(_ tree: JSON?) {
-        guard let tree, tree.object != nil else {
+    package init(_ json: JSON?) {
+        guard let json, json.object != nil else {
             requirements = nil
             return
         }
-        var all = (tree["matchLabels"]?.stringMap ?? [:]).sorted { $0.key < $1.key }
+        var all = (json["matchLabels"]?.stringMap ?? [:]).sorted { $0.key < $1.key }
             .map { MatchExpression(key: $0.key, operation: .in, values: [$0.value]) }
-        all += (tree["matchExpressions"]?.elements ?? []).map(MatchExpression.init)
+        all += (json["matchExpressions"]?.elements ?? []).map(MatchExpression.init)
         requirements = all
     }
 
@@ -77,10 +77,10 @@ package struct MatchSelector: Sendable, Hashable {
     )
         -> MatchSelector
     {
-        let extra = (keys?.elements ?? []).compactMap(\.string).compactMap { key in
+        let added = (keys?.elements ?? []).compactMap(\.string).compactMap { key in
             labels[key].map { MatchExpression(key: key, operation: operation, values: [$0]) }
         }
-        return MatchSelector(requirements: requirements.map { $0 + extra })
+        return MatchSelector(requirements: requirements.map { $0 + added })
     }
 }
 
@@ -89,9 +89,9 @@ package struct NodeTerm: Sendable, Hashable {
     package var labels: [MatchExpression]
     package var fields: [MatchExpression]
 
-    package init(_ tree: JSON) {
-        labels = (tree["matchExpressions"]?.elements ?? []).map(MatchExpression.init)
-        fields = (tree["matchFields"]?.elements ?? []).map(MatchExpression.init)
+    package init(_ json: JSON) {
+        labels = (json["matchExpressions"]?.elements ?? []).map(MatchExpression.init)
+        fields = (json["matchFields"]?.elements ?? []).map(MatchExpression.init)
     }
 
     package func matches(name: String, labels: [String: String]) -> Bool {

@@ -2,16 +2,16 @@
 // kubelet would reject pods after they were bound. The rule is upstream's (component-helpers/resource). Pure.
 
 package enum PodResources {
-    /// The containers' total for `list`, which is `requests` or `limits`. For each resource it is the greater of two
-    /// amounts: the sum over containers and sidecars, and the largest init container plus the sidecars that start
+    /// The containers' total for `listName`, which is `requests` or `limits`. For each resource it is the greater of
+    /// two amounts: the sum over containers and sidecars, and the largest init container plus the sidecars that start
     /// before it.
-    package static func ofContainers(_ spec: JSON, _ list: String) -> ResourceAmounts {
+    package static func containerTotals(_ spec: JSON, _ listName: String) -> ResourceAmounts {
         var total = ResourceAmounts()
-        for container in spec["containers"]?.elements ?? [] { total.add(ResourceAmounts(container["resources", list])) }
+        for container in spec["containers"]?.elements ?? [] { total.add(ResourceAmounts(container["resources", listName])) }
         var sidecars = ResourceAmounts()
         var peak = ResourceAmounts()
         for container in spec["initContainers"]?.elements ?? [] {
-            var needed = ResourceAmounts(container["resources", list])
+            var needed = ResourceAmounts(container["resources", listName])
             if container["restartPolicy"] == "Always" {
                 total.add(needed)
                 sidecars.add(needed)
@@ -27,34 +27,34 @@ package enum PodResources {
 
     /// The pod's effective `requests` or `limits`: the pod-level amount where one is set, otherwise the containers'
     /// total. With `withOverhead`, the overhead of the RuntimeClass is added.
-    package static func demand(_ spec: JSON, _ list: String, withOverhead: Bool = true) -> ResourceAmounts {
-        var total = ofContainers(spec, list)
-        for member in spec["resources", list]?.object ?? [:] where isPodLevel(member.key) {
+    package static func effectiveAmounts(_ spec: JSON, _ listName: String, withOverhead: Bool = true) -> ResourceAmounts {
+        var total = containerTotals(spec, listName)
+        for member in spec["resources", listName]?.object ?? [:] where isPodLevel(member.key) {
             total[member.key] = Quantity(member.value)
         }
         guard withOverhead else { return total }
         for member in spec["overhead"]?.object ?? [:] {
-            guard let extra = Quantity(member.value) else { continue }
+            guard let overhead = Quantity(member.value) else { continue }
             // Overhead is not added to a limit that the pod does not have.
-            if list == "limits" && total[member.key]?.isZero ?? true { continue }
-            total[member.key] = (total[member.key] ?? .zero) + extra
+            if listName == "limits" && (total[member.key]?.isZero ?? true) { continue }
+            total[member.key] = (total[member.key] ?? .zero) + overhead
         }
         return total
     }
 
     /// The resources that the pod occupies on its node. During a resize this is the maximum of the requested, the
     /// allocated and the actual amounts. The requested amount does not count if the resize is infeasible.
-    package static func held(_ pod: JSON) -> ResourceAmounts {
-        let asked = demand(pod["spec"] ?? .null, "requests")
-        let (promised, inPlace) = (pod["status", "allocatedResources"], pod["status", "resources", "requests"])
-        guard promised != nil || inPlace != nil else { return asked }
-        var held = ResourceAmounts(promised)
-        if inPlace != promised { held.raise(to: ResourceAmounts(inPlace)) }
-        if held != asked && !isResizeRefused(pod) { held.raise(to: asked) }
-        return held
+    package static func occupiedAmounts(_ pod: JSON) -> ResourceAmounts {
+        let requested = effectiveAmounts(pod["spec"] ?? .null, "requests")
+        let (allocated, actual) = (pod["status", "allocatedResources"], pod["status", "resources", "requests"])
+        guard allocated != nil || actual != nil else { return requested }
+        var occupied = ResourceAmounts(allocated)
+        if actual != allocated { occupied.raise(to: ResourceAmounts(actual)) }
+        if occupied != requested && !isResizeInfeasible(pod) { occupied.raise(to: requested) }
+        return occupied
     }
 
-    private static func isResizeRefused(_ pod: JSON) -> Bool {
+    private static func isResizeInfeasible(_ pod: JSON) -> Bool {
         (pod["status", "conditions"]?.elements ?? []).contains {
             $0["type"]?.string == "PodResizePending" && $0["reason"]?.string == "Infeasible"
         }

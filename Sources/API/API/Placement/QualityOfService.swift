@@ -14,25 +14,25 @@ package enum QualityOfService: String, Sendable {
     /// The class that follows from a pod's spec. A request of 0 counts as none.
     package static func of(_ spec: JSON?) -> QualityOfService {
         var (requests, limits) = (ResourceAmounts(), ResourceAmounts())
-        var isLimited = true
-        for resources in lists(of: spec) {
-            let limit = positive(resources?["limits"])
-            if limit.cpu == nil || limit.memory == nil { isLimited = false }
+        var allHaveLimits = true
+        for resources in resourceRequirements(of: spec) {
+            let limit = positiveAmounts(resources?["limits"])
+            if limit.cpu == nil || limit.memory == nil { allHaveLimits = false }
             limits.add(limit)
-            requests.add(positive(resources?["requests"]))
+            requests.add(positiveAmounts(resources?["requests"]))
         }
         if requests == ResourceAmounts() && limits == ResourceAmounts() { return .bestEffort }
-        return isLimited && requests == limits ? .guaranteed : .burstable
+        return allHaveLimits && requests == limits ? .guaranteed : .burstable
     }
 
     /// The `resources` that decide the class: the pod-level ones if there are any, or else those of all containers.
-    private static func lists(of spec: JSON?) -> [JSON?] {
-        if let own = spec?["resources"], !own.isNull { return [own] }
+    private static func resourceRequirements(of spec: JSON?) -> [JSON?] {
+        if let podLevel = spec?["resources"], !podLevel.isNull { return [podLevel] }
         return ["containers", "initContainers"].flatMap { spec?[$0]?.elements ?? [] }.map { $0["resources"] }
     }
 
     /// The CPU and memory amounts of a list, each only if it is above 0.
-    private static func positive(_ list: JSON?) -> ResourceAmounts {
+    private static func positiveAmounts(_ list: JSON?) -> ResourceAmounts {
         var amounts = ResourceAmounts()
         if let cpu = Quantity(list?["cpu"]), cpu > .zero { amounts.cpu = cpu }
         if let memory = Quantity(list?["memory"]), memory > .zero { amounts.memory = memory }

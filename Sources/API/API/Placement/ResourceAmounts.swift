@@ -44,20 +44,20 @@ package struct ResourceAmounts: Sendable, Hashable {
         return all
     }
 
-    package mutating func add(_ more: ResourceAmounts) { merge(more) { $0 + $1 } }
+    package mutating func add(_ addend: ResourceAmounts) { merge(addend) { $0 + $1 } }
 
     /// Raises each amount to that in `other`, if that is greater.
     package mutating func raise(to other: ResourceAmounts) { merge(other) { $0 < $1 ? $1 : $0 } }
 
-    private mutating func merge(_ other: ResourceAmounts, _ join: (Quantity, Quantity) -> Quantity) {
-        func joined(_ left: Quantity?, _ right: Quantity?) -> Quantity? {
+    private mutating func merge(_ other: ResourceAmounts, _ combine: (Quantity, Quantity) -> Quantity) {
+        func combined(_ left: Quantity?, _ right: Quantity?) -> Quantity? {
             guard let left, let right else { return left ?? right }
-            return join(left, right)
+            return combine(left, right)
         }
-        cpu = joined(cpu, other.cpu)
-        memory = joined(memory, other.memory)
-        storage = joined(storage, other.storage)
-        if !other.others.isEmpty { others.merge(other.others, uniquingKeysWith: join) }
+        cpu = combined(cpu, other.cpu)
+        memory = combined(memory, other.memory)
+        storage = combined(storage, other.storage)
+        if !other.others.isEmpty { others.merge(other.others, uniquingKeysWith: combine) }
     }
 }
 

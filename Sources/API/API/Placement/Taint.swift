@@ -12,9 +12,9 @@ package struct Taint: Sendable, Hashable {
         self.effect = effect
     }
 
-    package init(_ tree: JSON) {
+    package init(_ json: JSON) {
         self.init(
-            key: tree["key"]?.string ?? "", value: tree["value"]?.string ?? "", effect: tree["effect"]?.string ?? "")
+            key: json["key"]?.string ?? "", value: json["value"]?.string ?? "", effect: json["effect"]?.string ?? "")
     }
 }
 
@@ -25,11 +25,11 @@ package struct Toleration: Sendable, Hashable {
     package var value: String
     package var effect: String
 
-    package init(_ tree: JSON) {
-        key = tree["key"]?.string ?? ""
-        operation = tree["operator"]?.string ?? "Equal"
-        value = tree["value"]?.string ?? ""
-        effect = tree["effect"]?.string ?? ""
+    package init(_ json: JSON) {
+        key = json["key"]?.string ?? ""
+        operation = json["operator"]?.string ?? "Equal"
+        value = json["value"]?.string ?? ""
+        effect = json["effect"]?.string ?? ""
     }
 
     package func tolerates(_ taint: Taint) -> Bool {

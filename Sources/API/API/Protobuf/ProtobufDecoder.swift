@@ -16,21 +16,21 @@ extension SchemaTable {
         }
         let envelope = try ProtobufEnvelope(bytes)
         let kind = GroupVersionKind(apiVersion: envelope.apiVersion, kind: envelope.kind)
-        if envelope.contentType.contains("json") { return try Self.embedded(envelope.body) }
+        if envelope.contentType.contains("json") { return try Self.parseEmbeddedJSON(envelope.body) }
         guard let schema = type(of: kind) else {
             throw ProtobufError(
                 message: "no kind \(Go.quote(kind.kind)) is registered for version \(Go.quote(kind.apiVersion))")
         }
         let decoder = ProtobufDecoder(table: self)
-        let members = try decoder.message(envelope.body, schema, depth: 0).members
-        let head: [JSONObject.Member] = [
+        let members = try decoder.decodeMessage(envelope.body, schema, depth: 0).members
+        let typeMembers: [JSONObject.Member] = [
             .init(key: "kind", value: .string(envelope.kind)),
             .init(key: "apiVersion", value: .string(envelope.apiVersion))
         ]
-        return .object(JSONObject(uniqueMembers: head + members.filter { $0.key != "kind" && $0.key != "apiVersion" }))
+        return .object(JSONObject(uniqueMembers: typeMembers + members.filter { $0.key != "kind" && $0.key != "apiVersion" }))
     }
 
-    fileprivate static func embedded(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> JSON {
+    fileprivate static func parseEmbeddedJSON(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> JSON {
         if bytes.isEmpty { return .null }
         do throws(JSONError) { return try JSON.parse(Array(bytes)) } catch {
             throw ProtobufError(message: error.message)
@@ -42,12 +42,12 @@ struct ProtobufDecoder {
     let table: SchemaTable
     private static let depthMax = 128
 
-    func message(_ bytes: ArraySlice<UInt8>, _ schema: TypeSchema, depth: Int) throws(ProtobufError) -> JSONObject {
-        var message = Message()
-        try read(bytes, schema.wire, schema, depth, into: &message)
+    func decodeMessage(_ bytes: ArraySlice<UInt8>, _ schema: TypeSchema, depth: Int) throws(ProtobufError) -> JSONObject {
+        var message = PartialMessage()
+        try readFields(bytes, schema.wire, schema, depth, into: &message)
         // Map entries were appended as they arrived; duplicate keys are resolved here, in one pass.
-        for place in message.maps {
-            message.object.modify(place) { map in
+        for name in message.mapNames {
+            message.object.modify(name) { map in
                 guard case .object(var entries) = map else { return }
                 map = .null
                 entries.keepLastOfEachKey()
@@ -57,33 +57,34 @@ struct ProtobufDecoder {
         return message.object
     }
 
-    private struct Message {
+    /// A message whose fields are still being read.
+    private struct PartialMessage {
         var object = JSONObject()
         /// Names of members that are maps.
-        var maps: [String] = []
+        var mapNames: [String] = []
     }
 
-    private func read(
-        _ bytes: ArraySlice<UInt8>, _ node: WireNode, _ schema: TypeSchema, _ depth: Int, into message: inout Message
+    private func readFields(
+        _ bytes: ArraySlice<UInt8>, _ node: WireNode, _ schema: TypeSchema, _ depth: Int, into message: inout PartialMessage
     ) throws(ProtobufError) {
         guard depth <= Self.depthMax else { throw ProtobufError(message: "exceeded max depth") }
         var reader = ProtobufReader(bytes)
         while try reader.next() {
             switch node.targets[reader.field] {
-            case .inline(let inner): try read(try reader.slice(), inner, schema, depth + 1, into: &message)
+            case .inline(let inner): try readFields(try reader.slice(), inner, schema, depth + 1, into: &message)
             case .field(let index):
-                try set(schema.fields[index].name, schema.fields[index].type, &reader, depth, in: &message)
+                try readField(schema.fields[index].name, schema.fields[index].type, &reader, depth, in: &message)
             case nil: break
             }
         }
     }
 
-    private func set(
-        _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int, in message: inout Message
+    private func readField(
+        _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int, in message: inout PartialMessage
     ) throws(ProtobufError) {
         switch type {
         case .list(let element):
-            let items = try elements(&reader, element, name, depth)
+            let items = try readElements(&reader, element, name, depth)
             message.object.modify(name, default: .array([])) { list in
                 guard case .array(var values) = list else { return }
                 list = .null
@@ -91,8 +92,8 @@ struct ProtobufDecoder {
                 list = .array(values)
             }
         case .map(let element):
-            let entry = try mapEntry(&reader, element, name, depth)
-            if message.object.index(of: name) == nil { message.maps.append(name) }
+            let entry = try readMapEntry(&reader, element, name, depth)
+            if message.object.index(of: name) == nil { message.mapNames.append(name) }
             message.object.modify(name, default: .object([:])) { map in
                 guard case .object(var entries) = map else { return }
                 map = .null
@@ -100,38 +101,39 @@ struct ProtobufDecoder {
                 map = .object(entries)
             }
         default:
-            let decoded = try value(&reader, type, name, depth)
+            let decoded = try readValue(&reader, type, name, depth)
             if !decoded.isNull { message.object[name] = decoded }
         }
     }
 
     /// Reads one element of a list, or several if they are packed numbers.
-    private func elements(
+    private func readElements(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> [JSON] {
         switch (type, reader.wireType) {
         case (.int32, .bytes), (.int64, .bytes), (.bool, .bytes):
             var values: [JSON] = []
-            try reader.packedInts { values.append(Self.number($0, type)) }
+            try reader.packedInts { values.append(Self.scalar($0, type)) }
             return values
-        default: return [try value(&reader, type, name, depth)]
+        default: return [try readValue(&reader, type, name, depth)]
         }
     }
 
-    private func mapEntry(
+    /// Reads one entry of a map: field 1 is the key and 2 the value.
+    private func readMapEntry(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSONObject.Member {
-        var parts = try reader.message()
-        var entry = JSONObject.Member(key: "", value: Self.absent(type))
-        while try parts.next() {
-            if parts.field == 1, parts.wireType == .bytes { entry.key = try string(parts.slice()) }
-            if parts.field == 2 { entry.value = try mapValue(&parts, type, name, depth) }
+        var entryReader = try reader.message()
+        var entry = JSONObject.Member(key: "", value: Self.defaultMapValue(type))
+        while try entryReader.next() {
+            if entryReader.field == 1, entryReader.wireType == .bytes { entry.key = try decodeUTF8(entryReader.slice()) }
+            if entryReader.field == 2 { entry.value = try readMapValue(&entryReader, type, name, depth) }
         }
         return entry
     }
 
     /// The value of a map entry whose value field is missing.
-    private static func absent(_ type: FieldType) -> JSON {
+    private static func defaultMapValue(_ type: FieldType) -> JSON {
         switch type {
         case .string, .bytes: ""
         case .quantity: "0"
@@ -140,15 +142,15 @@ struct ProtobufDecoder {
         }
     }
 
-    private func mapValue(
+    private func readMapValue(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSON {
-        guard case .list(let element) = type else { return try value(&reader, type, name, depth) }
+        guard case .list(let element) = type else { return try readValue(&reader, type, name, depth) }
         // A list inside a map is a message of its own with the items as field 1 (ExtraValue).
         var list = try reader.message()
         var items: [JSON] = []
         while try list.next() {
-            if list.field == 1 { items += try elements(&list, element, name, depth + 1) }
+            if list.field == 1 { items += try readElements(&list, element, name, depth + 1) }
         }
         return .array(items)
     }
@@ -156,28 +158,28 @@ struct ProtobufDecoder {
 
 // Values.
 extension ProtobufDecoder {
-    private func value(
+    private func readValue(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSON {
         switch (type, reader.wireType) {
         case (.reference(let id), .bytes):
-            return .object(try message(reader.slice(), table.type(id), depth: depth + 1))
-        case (.string, .bytes): return .string(try string(reader.slice()))
+            return .object(try decodeMessage(reader.slice(), table.type(id), depth: depth + 1))
+        case (.string, .bytes): return .string(try decodeUTF8(reader.slice()))
         case (.bytes, .bytes): return .string(Base64.encode(try reader.slice()))
-        case (.int32, .varint), (.int64, .varint), (.bool, .varint): return Self.number(try reader.int64(), type)
+        case (.int32, .varint), (.int64, .varint), (.bool, .varint): return Self.scalar(try reader.int64(), type)
         case (.double, .fixed64): return .double(try reader.double())
-        case (.quantity, .bytes): return .string(try text(in: reader.message(), number: 1) ?? "0")
-        case (.intOrString, .bytes): return try intOrString(reader.message())
-        case (.time, .bytes): return try time(reader.slice(), isMicro: false)
-        case (.microTime, .bytes): return try time(reader.slice(), isMicro: true)
-        case (.raw, .bytes): return try raw(reader.message())
-        case (.either(let id, let other), .bytes):
-            return try either(reader.message(), table.type(id), other, depth)
+        case (.quantity, .bytes): return .string(try readStringField(in: reader.message(), number: 1) ?? "0")
+        case (.intOrString, .bytes): return try readIntOrString(reader.message())
+        case (.time, .bytes): return try readTime(reader.slice(), isMicro: false)
+        case (.microTime, .bytes): return try readTime(reader.slice(), isMicro: true)
+        case (.raw, .bytes): return try readRawJSON(reader.message())
+        case (.either(let id, let alternative), .bytes):
+            return try readUnion(reader.message(), table.type(id), alternative, depth)
         default: throw ProtobufError(message: "proto: wrong wireType for field \(name)")
         }
     }
 
-    private static func number(_ value: Int64, _ type: FieldType) -> JSON {
+    private static func scalar(_ value: Int64, _ type: FieldType) -> JSON {
         switch type {
         case .bool: .bool(value != 0)
         case .int32: .int(Int64(Int32(truncatingIfNeeded: value)))
@@ -185,7 +187,7 @@ extension ProtobufDecoder {
         }
     }
 
-    private func string(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> String {
+    private func decodeUTF8(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> String {
         // The validating initialiser is generic and slow, and nearly all text is ASCII.
         let text = bytes.withUnsafeBufferPointer { bytes -> String? in
             if bytes.reduce(0, |) < 0x80 { return String(decoding: bytes, as: UTF8.self) }
@@ -196,16 +198,17 @@ extension ProtobufDecoder {
     }
 
     /// Reads the string field with this number from a message; nil if it is absent.
-    private func text(in message: ProtobufReader, number: UInt32) throws(ProtobufError) -> String? {
+    private func readStringField(in message: ProtobufReader, number: UInt32) throws(ProtobufError) -> String? {
         var reader = message
         var found: String?
         while try reader.next() {
-            if reader.field == number, reader.wireType == .bytes { found = try string(reader.slice()) }
+            if reader.field == number, reader.wireType == .bytes { found = try decodeUTF8(reader.slice()) }
         }
         return found
     }
 
-    private func intOrString(_ message: ProtobufReader) throws(ProtobufError) -> JSON {
+    /// Reads an IntOrString: field 1 is the type (0 integer, 1 string), 2 the integer and 3 the string.
+    private func readIntOrString(_ message: ProtobufReader) throws(ProtobufError) -> JSON {
         var reader = message
         var isString = false
         var number: Int32 = 0
@@ -214,11 +217,11 @@ extension ProtobufDecoder {
             if reader.field == 1 { isString = try reader.uint64() == 1 }
             if reader.field == 2 { number = try reader.int32() }
         }
-        return isString ? .string(try text(in: message, number: 3) ?? "") : .int(Int64(number))
+        return isString ? .string(try readStringField(in: message, number: 3) ?? "") : .int(Int64(number))
     }
 
-    /// Reads a Time or MicroTime. An empty message becomes null.
-    private func time(_ bytes: ArraySlice<UInt8>, isMicro: Bool) throws(ProtobufError) -> JSON {
+    /// Reads a Time or MicroTime. Field 1 is the seconds and 2 the nanoseconds. An empty message becomes null.
+    private func readTime(_ bytes: ArraySlice<UInt8>, isMicro: Bool) throws(ProtobufError) -> JSON {
         if bytes.isEmpty { return .null }
         var reader = ProtobufReader(bytes)
         var seconds: Int64 = 0
@@ -228,6 +231,7 @@ extension ProtobufDecoder {
             if reader.field == 1 { seconds = try reader.int64() }
             if reader.field == 2 { nanoseconds = try reader.int64() }
         }
+        // 2e11 seconds are about 6,300 years, the range that `Timestamp` formats.
         guard abs(Double(seconds)) < 2e11, (0..<1_000_000_000).contains(nanoseconds) else {
             throw ProtobufError(message: "time out of range")
         }
@@ -235,31 +239,31 @@ extension ProtobufDecoder {
     }
 
     /// Reads a union type: a message with one field for the definition's value and one for its alternative.
-    private func either(
-        _ message: ProtobufReader, _ schema: TypeSchema, _ other: TypeAlternative, _ depth: Int
+    private func readUnion(
+        _ message: ProtobufReader, _ schema: TypeSchema, _ alternative: TypeAlternative, _ depth: Int
     ) throws(ProtobufError) -> JSON {
         var reader = message
         var value: JSON?
         var list: [JSON] = []
         var flag = false
         while try reader.next() {
-            switch (other, reader.field, reader.wireType) {
+            switch (alternative, reader.field, reader.wireType) {
             case (.flag, 1, .varint): flag = try reader.bool()
             case (.flag, 2, .bytes), (.list, 1, .bytes), (.strings, 1, .bytes):
-                value = .object(try self.message(reader.slice(), schema, depth: depth + 1))
-            case (.list, 2, .bytes): list.append(.object(try self.message(reader.slice(), schema, depth: depth + 1)))
-            case (.strings, 2, .bytes): list.append(.string(try string(reader.slice())))
+                value = .object(try self.decodeMessage(reader.slice(), schema, depth: depth + 1))
+            case (.list, 2, .bytes): list.append(.object(try self.decodeMessage(reader.slice(), schema, depth: depth + 1)))
+            case (.strings, 2, .bytes): list.append(.string(try decodeUTF8(reader.slice())))
             default: break
             }
         }
-        return value ?? (other == .flag ? .bool(flag) : .array(list))
+        return value ?? (alternative == .flag ? .bool(flag) : .array(list))
     }
 
     /// Reads a RawExtension or FieldsV1, whose field 1 holds JSON text.
-    private func raw(_ message: ProtobufReader) throws(ProtobufError) -> JSON {
+    private func readRawJSON(_ message: ProtobufReader) throws(ProtobufError) -> JSON {
         var reader = message
         while try reader.next() {
-            if reader.field == 1, reader.wireType == .bytes { return try SchemaTable.embedded(reader.slice()) }
+            if reader.field == 1, reader.wireType == .bytes { return try SchemaTable.parseEmbeddedJSON(reader.slice()) }
         }
         return .null
     }

@@ -13,8 +13,9 @@ package struct ProtobufEnvelope {
         var reader = ProtobufReader(bytes.dropFirst(SchemaTable.protobufMagic.count))
         while try reader.next() {
             guard reader.wireType == .bytes else { continue }
+            // Field 1 is the TypeMeta, 2 the message and 4 its content type.
             switch reader.field {
-            case 1: try readType(reader.message())
+            case 1: try readTypeMeta(reader.message())
             case 2: body = try reader.slice()
             case 4: contentType = try reader.string()
             default: break
@@ -22,7 +23,7 @@ package struct ProtobufEnvelope {
         }
     }
 
-    private mutating func readType(_ message: ProtobufReader) throws(ProtobufError) {
+    private mutating func readTypeMeta(_ message: ProtobufReader) throws(ProtobufError) {
         var reader = message
         while try reader.next() {
             guard reader.wireType == .bytes else { continue }
@@ -54,6 +55,7 @@ extension ProtobufEnvelope {
     /// The tag and length that precede a message of this size.
     package static func bodyHead(bytes: Int) -> [UInt8] {
         var output = WireBuffer(capacity: 32)
+        // The tag: the field number, and wire type 2 (length-delimited).
         output.varint(UInt64(bodyField) << 3 | 2)
         output.varint(UInt64(bytes))
         return Array(output.bytes)

@@ -13,7 +13,7 @@ package struct ProtobufTranscoder: ~Copyable {
     private var input = WireBuffer(capacity: 4096)
     private var transcription = Transcription()
     /// The number of objects that needed the slow path through a tree.
-    package private(set) var treeCount = 0
+    package private(set) var slowPathCount = 0
 
     /// `schema` must be a definition of `table`.
     package init(_ schema: TypeSchema, in table: SchemaTable) {
@@ -42,19 +42,19 @@ package struct ProtobufTranscoder: ~Copyable {
         let outer = transcription.output.open(number)
         let start = inner.map { transcription.output.open($0) } ?? outer
         do { try transcription.run(CompactText(padded: input.base, count: count), layout) } catch {
-            treeCount += 1
+            slowPathCount += 1
             transcription.output.remove(start..<transcription.output.count)
-            let bytes = try throughTree(UnsafeRawBufferPointer(start: input.base, count: count))
+            let bytes = try encodeViaTree(UnsafeRawBufferPointer(start: input.base, count: count))
             transcription.output.append(bytes, count: bytes.count)
         }
         if inner != nil { transcription.output.close(start) }
         transcription.output.close(outer)
     }
 
-    private func throughTree(_ text: UnsafeRawBufferPointer) throws(ProtobufError) -> [UInt8] {
-        let tree: JSON
-        do { tree = try JSON.parse(text) } catch { throw ProtobufError(message: error.message) }
-        guard let object = tree.object else { throw ProtobufError(message: "cannot encode \(Go.jsonType(tree))") }
+    private func encodeViaTree(_ text: UnsafeRawBufferPointer) throws(ProtobufError) -> [UInt8] {
+        let json: JSON
+        do { json = try JSON.parse(text) } catch { throw ProtobufError(message: error.message) }
+        guard let object = json.object else { throw ProtobufError(message: "cannot encode \(Go.jsonType(json))") }
         return try table.encodeProtobuf(object, as: schema)
     }
 }

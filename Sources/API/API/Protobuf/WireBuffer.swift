@@ -1,6 +1,7 @@
 // A growing buffer of protobuf bytes. A nested message is written in place: `open` leaves one byte for its length, and
 // `close` moves the content if the length needs more. It must never write beyond its capacity: every write reserves its
-// space first.
+// space first. A field's tag is its number shifted left by 3, plus the wire type: 0 for a varint, 1 for 64 bits and 2
+// for a length-delimited value.
 
 struct WireBuffer: ~Copyable {
     private(set) var base: UnsafeMutablePointer<UInt8>
@@ -21,13 +22,13 @@ struct WireBuffer: ~Copyable {
     mutating func removeAll() { count = 0 }
 
     @inline(__always)
-    mutating func reserve(_ more: Int) {
-        if more > capacity &- count { grow(more) }
+    mutating func reserve(_ extraBytes: Int) {
+        if extraBytes > capacity &- count { grow(extraBytes) }
     }
 
     @inline(never)
-    private mutating func grow(_ more: Int) {
-        capacity = max(2 * capacity, count + more)
+    private mutating func grow(_ extraBytes: Int) {
+        capacity = max(2 * capacity, count + extraBytes)
         let larger = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
         larger.initialize(from: base, count: count)
         base.deallocate()
@@ -43,10 +44,10 @@ struct WireBuffer: ~Copyable {
 
     /// Appends bytes from outside of this buffer.
     @inline(__always)
-    mutating func append(_ source: UnsafePointer<UInt8>, count more: Int) {
-        reserve(more)
-        (base + count).initialize(from: source, count: more)
-        count &+= more
+    mutating func append(_ source: UnsafePointer<UInt8>, count extraBytes: Int) {
+        reserve(extraBytes)
+        (base + count).initialize(from: source, count: extraBytes)
+        count &+= extraBytes
     }
 
     mutating func append(_ source: UnsafeRawBufferPointer) {
@@ -92,30 +93,32 @@ struct WireBuffer: ~Copyable {
         return count
     }
 
+    /// Ends the field that `open` began, and writes its length.
     @inline(__always)
     mutating func close(_ start: Int) {
         let length = count &- start
-        if length < 0x80 { base[start &- 1] = UInt8(truncatingIfNeeded: length) } else { closeLong(start, length) }
+        if length < 0x80 { base[start &- 1] = UInt8(truncatingIfNeeded: length) } else { closeWithLongLength(start, length) }
     }
 
     /// Ends a field whose length needs several bytes: shifts the content to make room for them.
-    private mutating func closeLong(_ start: Int, _ length: Int) {
-        let more = (Int.bitWidth - length.leadingZeroBitCount - 1) / 7
-        reserve(more)
-        (base + start + more).update(from: base + start, count: length)
-        _ = Self.put(UInt64(length), at: base + start - 1)
-        count += more
+    private mutating func closeWithLongLength(_ start: Int, _ length: Int) {
+        // A varint holds 7 bits in each byte, and `open` has reserved one byte already.
+        let extraBytes = (Int.bitWidth - length.leadingZeroBitCount - 1) / 7
+        reserve(extraBytes)
+        (base + start + extraBytes).update(from: base + start, count: length)
+        _ = Self.writeVarint(UInt64(length), at: base + start - 1)
+        count += extraBytes
     }
 
     @inline(__always)
     mutating func varint(_ value: UInt64) {
         reserve(Self.varintBytesMax)
-        count &+= Self.put(value, at: base + count)
+        count &+= Self.writeVarint(value, at: base + count)
     }
 
     /// Writes a varint and returns its number of bytes.
     @inline(__always)
-    private static func put(_ value: UInt64, at target: UnsafeMutablePointer<UInt8>) -> Int {
+    private static func writeVarint(_ value: UInt64, at target: UnsafeMutablePointer<UInt8>) -> Int {
         var (rest, written) = (value, 0)
         while rest >= 0x80 {
             target[written] = UInt8(truncatingIfNeeded: rest) | 0x80

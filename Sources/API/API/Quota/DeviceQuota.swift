@@ -7,7 +7,7 @@ enum DeviceQuota {
     /// The maximum number of devices in one allocation. A request for all devices is charged this number.
     private static let allocatedMax: Int64 = 32
 
-    static func counts(_ resource: GroupVersionResource) -> Bool {
+    static func applies(to resource: GroupVersionResource) -> Bool {
         resource.group == "resource.k8s.io" && resource.resource == "resourceclaims"
     }
 
@@ -17,23 +17,24 @@ enum DeviceQuota {
     static func usage(_ spec: JSON) -> [String: Quantity] {
         var usage: [String: Quantity] = [:]
         for request in spec["devices", "requests"]?.elements ?? [] {
-            usage.merge(largest(request)) { $0 + $1 }
+            usage.merge(largestCounts(request)) { $0 + $1 }
         }
         return usage
     }
 
     /// The largest count of each class among the request's alternatives, of which the scheduler picks one.
-    private static func largest(_ request: JSON) -> [String: Quantity] {
-        var found: [String: Quantity] = [:]
-        for one in request["firstAvailable"]?.elements ?? request["exactly"].map({ [$0] }) ?? [] {
-            guard let count = count(one), let name = one["deviceClassName"]?.string else { continue }
-            found.merge([name + suffix: Quantity(count)]) { max($0, $1) }
+    private static func largestCounts(_ request: JSON) -> [String: Quantity] {
+        var counts: [String: Quantity] = [:]
+        let alternatives: [JSON] = request["firstAvailable"]?.elements ?? request["exactly"].map({ [$0] }) ?? []
+        for alternative in alternatives {
+            guard let count = deviceCount(alternative), let name = alternative["deviceClassName"]?.string else { continue }
+            counts.merge([name + suffix: Quantity(count)]) { max($0, $1) }
         }
-        return found
+        return counts
     }
 
     /// The number of devices that a request is charged; nil for an unknown allocation mode.
-    private static func count(_ request: JSON) -> Int64? {
+    private static func deviceCount(_ request: JSON) -> Int64? {
         switch request["allocationMode"]?.string ?? "ExactCount" {
         case "ExactCount": request["count"]?.int ?? 1
         case "All": allocatedMax

@@ -13,8 +13,8 @@ package struct QuotaScopes: Sendable {
         requirements = (spec?["scopes"]?.elements ?? []).compactMap(\.string).map {
             Requirement(scope: $0, match: MatchExpression(key: "", operation: .exists, values: []))
         }
-        for tree in spec?["scopeSelector", "matchExpressions"]?.elements ?? [] {
-            requirements.append(Requirement(scope: tree["scopeName"]?.string ?? "", match: MatchExpression(tree)))
+        for expression in spec?["scopeSelector", "matchExpressions"]?.elements ?? [] {
+            requirements.append(Requirement(scope: expression["scopeName"]?.string ?? "", match: MatchExpression(expression)))
         }
     }
 
@@ -25,33 +25,34 @@ package struct QuotaScopes: Sendable {
         guard resource.group.isEmpty else { return false }
         return requirements.allSatisfy { requirement in
             switch resource.resource {
-            case "pods": Self.pod(object["spec"] ?? [:], requirement)
-            case "persistentvolumeclaims": Self.claim(object, requirement)
+            case "pods": Self.podMatches(object["spec"] ?? [:], requirement)
+            case "persistentvolumeclaims": Self.claimMatches(object, requirement)
             default: false
             }
         }
     }
 
-    private static func pod(_ spec: JSON, _ requirement: Requirement) -> Bool {
+    private static func podMatches(_ spec: JSON, _ requirement: Requirement) -> Bool {
         let hasDeadline = (spec["activeDeadlineSeconds"]?.int ?? -1) >= 0
         switch requirement.scope {
         case "Terminating": return hasDeadline
         case "NotTerminating": return !hasDeadline
         case "BestEffort": return isBestEffort(spec)
         case "NotBestEffort": return !isBestEffort(spec)
-        case "PriorityClass": return value(spec["priorityClassName"], matches: requirement)
-        case "CrossNamespacePodAffinity": return reachesOut(spec["affinity"])
+        case "PriorityClass": return isValue(spec["priorityClassName"], matching: requirement)
+        case "CrossNamespacePodAffinity": return hasCrossNamespaceAffinity(spec["affinity"])
         default: return false
         }
     }
 
-    private static func claim(_ claim: JSON, _ requirement: Requirement) -> Bool {
+    private static func claimMatches(_ claim: JSON, _ requirement: Requirement) -> Bool {
         guard requirement.scope == "VolumeAttributesClass" else { return false }
         let names = [claim["spec", "volumeAttributesClassName"], claim["status", "currentVolumeAttributesClassName"]]
-        return names.contains { value($0, matches: requirement) }
+        return names.contains { isValue($0, matching: requirement) }
     }
 
-    private static func value(_ value: JSON?, matches requirement: Requirement) -> Bool {
+    /// Evaluates the requirement as a label selector, with the scope's name as the key of a label with this value.
+    private static func isValue(_ value: JSON?, matching requirement: Requirement) -> Bool {
         var match = requirement.match
         match.key = requirement.scope
         let text = value?.string ?? ""
@@ -59,21 +60,21 @@ package struct QuotaScopes: Sendable {
     }
 
     private static func isBestEffort(_ spec: JSON) -> Bool {
-        let ofPod = spec["resources"].map { [$0] } ?? []
+        let podLevel = spec["resources"].map { [$0] } ?? []
         let containers = ["containers", "initContainers"].flatMap { spec[$0]?.elements ?? [] }
-        let resources = ofPod.isEmpty ? containers.compactMap { $0["resources"] } : ofPod
-        return !resources.contains { one in
+        let resources = podLevel.isEmpty ? containers.compactMap { $0["resources"] } : podLevel
+        return !resources.contains { requirementSet in
             ["requests", "limits"].contains { list in
-                ["cpu", "memory"].contains { name in Quantity(one[list, name]).map { !$0.isZero } ?? false }
+                ["cpu", "memory"].contains { name in Quantity(requirementSet[list, name]).map { !$0.isZero } ?? false }
             }
         }
     }
 
     /// Whether a pod affinity or anti-affinity term refers to other namespaces.
-    private static func reachesOut(_ affinity: JSON?) -> Bool {
-        ["podAffinity", "podAntiAffinity"].contains { side in
-            let required = affinity?[side, "requiredDuringSchedulingIgnoredDuringExecution"]?.elements ?? []
-            let preferred = affinity?[side, "preferredDuringSchedulingIgnoredDuringExecution"]?.elements ?? []
+    private static func hasCrossNamespaceAffinity(_ affinity: JSON?) -> Bool {
+        ["podAffinity", "podAntiAffinity"].contains { affinityKind in
+            let required = affinity?[affinityKind, "requiredDuringSchedulingIgnoredDuringExecution"]?.elements ?? []
+            let preferred = affinity?[affinityKind, "preferredDuringSchedulingIgnoredDuringExecution"]?.elements ?? []
             return (required + preferred.compactMap { $0["podAffinityTerm"] }).contains { term in
                 term["namespaces"]?.elements.isEmpty == false || term["namespaceSelector"] != nil
             }

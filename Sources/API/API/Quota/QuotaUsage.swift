@@ -4,20 +4,20 @@
 /// The usage of one object, by quota resource name: `pods`, `requests.cpu`, `count/secrets`.
 package enum QuotaUsage {
     /// Resources that quotas can also name without the prefix `count/`.
-    private static let plain: Set<String> = ["configmaps", "secrets", "replicationcontrollers", "resourcequotas"]
+    private static let legacyCountedResources: Set<String> = ["configmaps", "secrets", "replicationcontrollers", "resourcequotas"]
 
     package static func countName(_ resource: GroupVersionResource) -> String { "count/\(resource.groupResource)" }
 
     /// The usage of an object. `now` is in seconds since 1970, for `isCharged`.
     package static func of(_ object: JSON, _ resource: GroupVersionResource, now: Double) -> [String: Quantity] {
         var usage = [countName(resource): Quantity(1)]
-        if DeviceQuota.counts(resource) { usage.merge(DeviceQuota.usage(object["spec"] ?? [:])) { $1 } }
+        if DeviceQuota.applies(to: resource) { usage.merge(DeviceQuota.usage(object["spec"] ?? [:])) { $1 } }
         guard resource.group.isEmpty else { return usage }
         switch resource.resource {
-        case "pods": if isCharged(object, now: now) { usage.merge(pod(object["spec"] ?? [:])) { $1 } }
-        case "services": usage.merge(service(object["spec"] ?? [:])) { $1 }
-        case "persistentvolumeclaims": usage.merge(claim(object)) { $1 }
-        default: if plain.contains(resource.resource) { usage[resource.resource] = Quantity(1) }
+        case "pods": if isCharged(object, now: now) { usage.merge(podUsage(object["spec"] ?? [:])) { $1 } }
+        case "services": usage.merge(serviceUsage(object["spec"] ?? [:])) { $1 }
+        case "persistentvolumeclaims": usage.merge(claimUsage(object)) { $1 }
+        default: if legacyCountedResources.contains(resource.resource) { usage[resource.resource] = Quantity(1) }
         }
         return usage
     }
@@ -32,9 +32,9 @@ package enum QuotaUsage {
         return now <= deletion + Double(grace)
     }
 
-    private static func pod(_ spec: JSON) -> [String: Quantity] {
+    private static func podUsage(_ spec: JSON) -> [String: Quantity] {
         var usage = ["pods": Quantity(1)]
-        for (name, amount) in PodResources.demand(spec, "requests").byName {
+        for (name, amount) in PodResources.effectiveAmounts(spec, "requests").byName {
             if ["cpu", "memory", "ephemeral-storage"].contains(name) || name.hasPrefix("hugepages-") {
                 usage[name] = amount
                 usage["requests.\(name)"] = amount
@@ -42,33 +42,33 @@ package enum QuotaUsage {
                 usage["requests.\(name)"] = amount
             }
         }
-        for (name, amount) in PodResources.demand(spec, "limits").byName
+        for (name, amount) in PodResources.effectiveAmounts(spec, "limits").byName
         where ["cpu", "memory", "ephemeral-storage"].contains(name) {
             usage["limits.\(name)"] = amount
         }
         return usage
     }
 
-    private static func service(_ spec: JSON) -> [String: Quantity] {
+    private static func serviceUsage(_ spec: JSON) -> [String: Quantity] {
         let ports = spec["ports"]?.elements ?? []
         var usage = ["services": Quantity(1), "services.nodeports": .zero, "services.loadbalancers": .zero]
         switch spec["type"]?.string {
         case "NodePort": usage["services.nodeports"] = Quantity(Int64(ports.count))
         case "LoadBalancer":
-            let isAutomatic = spec["allocateLoadBalancerNodePorts"]?.bool != false
-            let taken = isAutomatic ? ports.count : ports.filter { ($0["nodePort"]?.int ?? 0) != 0 }.count
-            usage["services.nodeports"] = Quantity(Int64(taken))
+            let allocatesNodePorts = spec["allocateLoadBalancerNodePorts"]?.bool != false
+            let nodePortCount = allocatesNodePorts ? ports.count : ports.filter { ($0["nodePort"]?.int ?? 0) != 0 }.count
+            usage["services.nodeports"] = Quantity(Int64(nodePortCount))
             usage["services.loadbalancers"] = Quantity(1)
         default: break
         }
         return usage
     }
 
-    private static func claim(_ claim: JSON) -> [String: Quantity] {
+    private static func claimUsage(_ claim: JSON) -> [String: Quantity] {
         var usage = ["persistentvolumeclaims": Quantity(1)]
-        let asked = Quantity(claim["spec", "resources", "requests", "storage"])
+        let requested = Quantity(claim["spec", "resources", "requests", "storage"])
         let allocated = Quantity(claim["status", "allocatedResources", "storage"])
-        if let storage = [asked, allocated].compactMap({ $0 }).max() {
+        if let storage = [requested, allocated].compactMap({ $0 }).max() {
             usage["requests.storage"] = Quantity(storage.value, format: storage.format)
         }
         let annotation = claim.annotations["volume.beta.kubernetes.io/storage-class"]
@@ -81,21 +81,21 @@ package enum QuotaUsage {
     /// Whether objects of `resource` can consume the quota resource `name`.
     package static func canUse(_ name: String, _ resource: GroupVersionResource) -> Bool {
         if name == countName(resource) { return true }
-        if DeviceQuota.counts(resource) { return DeviceQuota.canUse(name) }
+        if DeviceQuota.applies(to: resource) { return DeviceQuota.canUse(name) }
         guard resource.group.isEmpty else { return false }
         switch resource.resource {
         case "pods":
             let isNative = !name.contains("/") || name.contains("kubernetes.io/")
-            return podNames.contains(name) || name.hasPrefix("hugepages-") || name.hasPrefix("requests.hugepages-")
+            return podResourceNames.contains(name) || name.hasPrefix("hugepages-") || name.hasPrefix("requests.hugepages-")
                 || (name.hasPrefix("requests.") && !isNative)
         case "services": return ["services", "services.nodeports", "services.loadbalancers"].contains(name)
         case "persistentvolumeclaims":
             return ["persistentvolumeclaims", "requests.storage"].contains { name == $0 || name.hasSuffix("/\($0)") }
-        default: return plain.contains(name) && name == resource.resource
+        default: return legacyCountedResources.contains(name) && name == resource.resource
         }
     }
 
-    private static let podNames: Set<String> = [
+    private static let podResourceNames: Set<String> = [
         "pods", "cpu", "memory", "ephemeral-storage", "requests.cpu", "requests.memory", "requests.ephemeral-storage",
         "limits.cpu", "limits.memory", "limits.ephemeral-storage"
     ]

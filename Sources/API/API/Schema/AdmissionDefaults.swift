@@ -1,46 +1,47 @@
 // Defaults of webhook configurations, admission policies and their bindings. Never changes a value that is set.
+// `Defaults.apply` calls this; the helpers on `JSON` (`setDefault`, `ifPresent`, ...) are in Defaults.swift.
 
 enum AdmissionDefaults {
     static func apply(to object: inout JSON, _ kind: String) {
         switch kind {
-        case "MutatingWebhookConfiguration": object.each("webhooks") { webhook(&$0, isMutating: true) }
-        case "ValidatingWebhookConfiguration": object.each("webhooks") { webhook(&$0, isMutating: false) }
+        case "MutatingWebhookConfiguration": object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: true) }
+        case "ValidatingWebhookConfiguration": object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: false) }
         case "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy":
-            object.inside("spec") { spec in
-                spec.fill("failurePolicy", "Fail", evenEmpty: true)
-                spec.inside("matchConstraints") { resources(&$0) }
+            object.ifPresent("spec") { spec in
+                spec.setDefault("failurePolicy", "Fail", keepEmpty: true)
+                spec.ifPresent("matchConstraints") { defaultMatchResources(&$0) }
             }
         case "MutatingAdmissionPolicyBinding", "ValidatingAdmissionPolicyBinding":
-            object.inside("spec") { $0.inside("matchResources") { resources(&$0) } }
+            object.ifPresent("spec") { $0.ifPresent("matchResources") { defaultMatchResources(&$0) } }
         default: break
         }
     }
 
-    private static func webhook(_ webhook: inout JSON, isMutating: Bool) {
-        webhook.with("clientConfig") { $0.inside("service") { $0.fill("port", 443) } }
-        webhook.each("rules") { $0.fill("scope", "*", evenEmpty: true) }
-        webhook.fill("failurePolicy", "Fail", evenEmpty: true)
-        selection(&webhook)
-        webhook.fill("timeoutSeconds", 10)
-        if isMutating { webhook.fill("reinvocationPolicy", "Never", evenEmpty: true) }
+    private static func defaultWebhook(_ webhook: inout JSON, isMutating: Bool) {
+        webhook.withObject("clientConfig") { $0.ifPresent("service") { $0.setDefault("port", 443) } }
+        webhook.forEachElement("rules") { $0.setDefault("scope", "*", keepEmpty: true) }
+        webhook.setDefault("failurePolicy", "Fail", keepEmpty: true)
+        defaultMatchPolicyAndSelectors(&webhook)
+        webhook.setDefault("timeoutSeconds", 10)
+        if isMutating { webhook.setDefault("reinvocationPolicy", "Never", keepEmpty: true) }
     }
 
-    private static func resources(_ match: inout JSON) {
-        selection(&match)
+    private static func defaultMatchResources(_ match: inout JSON) {
+        defaultMatchPolicyAndSelectors(&match)
         for list in ["resourceRules", "excludeResourceRules"] {
-            match.each(list) { $0.fill("scope", "*", evenEmpty: true) }
+            match.forEachElement(list) { $0.setDefault("scope", "*", keepEmpty: true) }
         }
     }
 
-    private static func selection(_ match: inout JSON) {
-        match.fill("matchPolicy", "Equivalent", evenEmpty: true)
-        for selector in ["namespaceSelector", "objectSelector"] { match.fill(selector, [:]) }
+    private static func defaultMatchPolicyAndSelectors(_ match: inout JSON) {
+        match.setDefault("matchPolicy", "Equivalent", keepEmpty: true)
+        for selector in ["namespaceSelector", "objectSelector"] { match.setDefault(selector, [:]) }
     }
 
     /// Adds the empty fields that upstream serializes even when they are unset.
-    static func fillZeros(_ object: inout JSON, _ kind: String) {
+    static func addZeroFields(_ object: inout JSON, _ kind: String) {
         guard !kind.hasSuffix("WebhookConfiguration") else { return }
-        object.zero("spec", [:])
-        if kind == "ValidatingAdmissionPolicy" { object.zero("status", [:]) }
+        object.setIfAbsent("spec", [:])
+        if kind == "ValidatingAdmissionPolicy" { object.setIfAbsent("status", [:]) }
     }
 }

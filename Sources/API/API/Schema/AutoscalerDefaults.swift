@@ -1,31 +1,32 @@
 // Defaults of HorizontalPodAutoscalers. Never changes a value that is set.
+// `Defaults.apply` calls this; the helpers on `JSON` (`setDefault`, `ifPresent`, ...) are in Defaults.swift.
 
 enum AutoscalerDefaults {
-    private static func policy(_ type: String, _ value: Int64) -> JSON {
+    private static func scalingPolicy(_ type: String, _ value: Int64) -> JSON {
         ["type": .string(type), "value": .int(value), "periodSeconds": 15]
     }
 
     static func apply(to object: inout JSON, _ version: String) {
-        object.with("spec") { spec in
-            spec.fill("minReplicas", 1)
+        object.withObject("spec") { spec in
+            spec.setDefault("minReplicas", 1)
             guard version != "v1" else { return }
-            if spec["metrics"]?.elements.isEmpty ?? true { spec["metrics"] = [cpu] }
+            if spec["metrics"]?.elements.isEmpty ?? true { spec["metrics"] = [defaultCPUMetric] }
             guard spec["behavior"]?.object != nil else { return }
             spec.modify("behavior") { behavior in
-                behavior.with("scaleUp") { rules in
-                    rules.fill("stabilizationWindowSeconds", 0)
-                    rules.fill("selectPolicy", "Max", evenEmpty: true)
-                    rules.fill("policies", [policy("Pods", 4), policy("Percent", 100)])
+                behavior.withObject("scaleUp") { rules in
+                    rules.setDefault("stabilizationWindowSeconds", 0)
+                    rules.setDefault("selectPolicy", "Max", keepEmpty: true)
+                    rules.setDefault("policies", [scalingPolicy("Pods", 4), scalingPolicy("Percent", 100)])
                 }
-                behavior.with("scaleDown") { rules in
-                    rules.fill("selectPolicy", "Max", evenEmpty: true)
-                    rules.fill("policies", [policy("Percent", 100)])
+                behavior.withObject("scaleDown") { rules in
+                    rules.setDefault("selectPolicy", "Max", keepEmpty: true)
+                    rules.setDefault("policies", [scalingPolicy("Percent", 100)])
                 }
             }
         }
     }
 
-    private static var cpu: JSON {
+    private static var defaultCPUMetric: JSON {
         [
             "type": "Resource",
             "resource": ["name": "cpu", "target": ["type": "Utilization", "averageUtilization": 80]]

@@ -5,12 +5,12 @@ extension SchemaTable {
     /// Converts a client's object into the stored form. The metadata is checked as ObjectMeta, the rest against the
     /// CRD's schema.
     package func check(
-        _ tree: JSON, as custom: CustomKind, fillsDefaults: Bool = true
+        _ json: JSON, as custom: CustomKind, fillsDefaults: Bool = true
     ) throws(DecodeError) -> CheckedObject {
-        var object = tree
+        var object = json
         var unknown: [String] = []
         if let type = type(named: ObjectNormalizer.metadataType) {
-            let checked = try check(tree["metadata"] ?? [:], as: type)
+            let checked = try check(json["metadata"] ?? [:], as: type)
             object["metadata"] = checked.object
             unknown = checked.unknownPaths.map { "metadata.\($0)" }
         }

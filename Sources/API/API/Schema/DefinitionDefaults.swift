@@ -1,18 +1,19 @@
 // Defaults of CustomResourceDefinitions: the names derived from the kind, and the conversion strategy `None`.
+// `Defaults.apply` calls this; the helpers on `JSON` (`setDefault`, `ifPresent`, ...) are in Defaults.swift.
 
 extension Defaults {
-    static func definition(_ object: inout JSON) {
-        object.inside("spec") { spec in
-            spec.inside("names") { names in
+    static func defaultCRD(_ object: inout JSON) {
+        object.ifPresent("spec") { spec in
+            spec.ifPresent("names") { names in
                 let kind = names["kind"]?.string ?? ""
                 if kind.isEmpty { return }
-                names.fill("singular", .string(kind.lowercased()))
-                names.fill("listKind", .string(kind + "List"))
+                names.setDefault("singular", .string(kind.lowercased()))
+                names.setDefault("listKind", .string(kind + "List"))
             }
-            spec.with("conversion") { conversion in
-                conversion.fill("strategy", "None")
-                conversion.inside("webhook") { webhook in
-                    webhook.inside("clientConfig") { $0.inside("service") { $0.fill("port", 443) } }
+            spec.withObject("conversion") { conversion in
+                conversion.setDefault("strategy", "None")
+                conversion.ifPresent("webhook") { webhook in
+                    webhook.ifPresent("clientConfig") { $0.ifPresent("service") { $0.setDefault("port", 443) } }
                 }
             }
         }

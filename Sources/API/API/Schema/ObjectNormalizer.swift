@@ -9,8 +9,8 @@ package struct ObjectNormalizer {
     /// The paths of the removed fields, in the notation of strict validation.
     package private(set) var unknown: [String] = []
     /// The path from the root to the current value.
-    private var place: [String] = []
-    private static let unknownMax = 100
+    private var path: [String] = []
+    private static let unknownFieldsMax = 100
 
     package init(_ table: SchemaTable?, fillsDefaults: Bool = true) {
         self.table = table
@@ -18,104 +18,105 @@ package struct ObjectNormalizer {
     }
 
     /// The schema's default value; nil if there is none or defaults are not being filled in.
-    private func filling(_ schema: StructuralSchema?) -> JSON? { fillsDefaults ? schema?.defaultValue : nil }
+    private func defaultValue(_ schema: StructuralSchema?) -> JSON? { fillsDefaults ? schema?.defaultValue : nil }
 
     /// Prunes and defaults a whole resource according to `root`. Its metadata stays unchanged.
     package mutating func normalize(_ object: JSON, _ root: StructuralSchema) -> JSON {
         guard case .object(let members) = object else { return object }
-        let result = self.object(members, root, isResource: true)
+        let result = normalizeObject(members, root, isResource: true)
         unknown.sort()
         return .object(result)
     }
 
-    private mutating func value(_ given: JSON, _ schema: StructuralSchema?) -> JSON {
-        switch given {
-        case .object(let object): .object(self.object(object, schema, isResource: schema?.isEmbedded == true))
-        case .array(let values): .array(array(values, schema))
-        default: given
+    private mutating func normalizeValue(_ json: JSON, _ schema: StructuralSchema?) -> JSON {
+        switch json {
+        case .object(let object): .object(normalizeObject(object, schema, isResource: schema?.isEmbeddedResource == true))
+        case .array(let values): .array(normalizeArray(values, schema))
+        default: json
         }
     }
 
-    private mutating func array(_ values: [JSON], _ schema: StructuralSchema?) -> [JSON] {
+    private mutating func normalizeArray(_ values: [JSON], _ schema: StructuralSchema?) -> [JSON] {
         // Under `x-kubernetes-preserve-unknown-fields`, values without a schema stay.
-        if schema?.isOpen == true && schema?.items == nil { return values }
+        if schema?.preservesUnknownFields == true && schema?.items == nil { return values }
         let items = schema?.items
         var result: [JSON] = []
         result.reserveCapacity(values.count)
         for (index, item) in values.enumerated() {
-            place.append("[\(index)]")
-            let present = item.isNull && items?.isNullable == false ? filling(items) ?? .null : item
-            result.append(value(present, items))
-            place.removeLast()
+            path.append("[\(index)]")
+            let isDisallowedNull = item.isNull && items?.isNullable == false
+            let effectiveValue = isDisallowedNull ? (defaultValue(items) ?? .null) : item
+            result.append(normalizeValue(effectiveValue, items))
+            path.removeLast()
         }
         return result
     }
 
-    private mutating func object(
+    private mutating func normalizeObject(
         _ object: JSONObject, _ schema: StructuralSchema?, isResource: Bool
     ) -> JSONObject {
         var members: [JSONObject.Member] = []
         members.reserveCapacity(object.count)
         for member in object {
             if isResource && StructuralSchema.metaMembers.contains(member.key) {
-                members.append(isRoot ? member : embedded(member))
+                members.append(isRoot ? member : pruneEmbeddedMetadata(member))
                 continue
             }
-            if let kept = self.member(member, schema) { members.append(kept) }
+            if let kept = normalizeMember(member, schema) { members.append(kept) }
         }
-        guard let schema, schema.names.contains(where: { filling(schema.properties[$0]) != nil }) else {
+        guard let schema, schema.propertyNames.contains(where: { defaultValue(schema.properties[$0]) != nil }) else {
             return JSONObject(uniqueMembers: members)
         }
-        let present = Set(members.map(\.key))
-        for name in schema.names where !present.contains(name) {
-            guard let property = schema.properties[name], let filled = filling(property) else { continue }
+        let presentKeys = Set(members.map(\.key))
+        for name in schema.propertyNames where !presentKeys.contains(name) {
+            guard let property = schema.properties[name], let schemaDefault = defaultValue(property) else { continue }
             if isResource && StructuralSchema.metaMembers.contains(name) { continue }
-            members.append(.init(key: name, value: value(filled, property)))
+            members.append(.init(key: name, value: normalizeValue(schemaDefault, property)))
         }
         return JSONObject(uniqueMembers: members)
     }
 
-    private var isRoot: Bool { place.isEmpty }
+    private var isRoot: Bool { path.isEmpty }
 
     /// Normalizes one member; nil if it must be removed.
-    private mutating func member(_ member: JSONObject.Member, _ schema: StructuralSchema?) -> JSONObject.Member? {
-        let known: StructuralSchema?
+    private mutating func normalizeMember(_ member: JSONObject.Member, _ schema: StructuralSchema?) -> JSONObject.Member? {
+        let memberSchema: StructuralSchema?
         if let schema, let property = schema.properties[member.key] {
-            known = property
+            memberSchema = property
         } else {
-            switch schema?.extra {
-            case .schema(let inner): known = inner
-            case .any: known = nil
+            switch schema?.additionalProperties {
+            case .schema(let inner): memberSchema = inner
+            case .any: memberSchema = nil
             default:
-                if schema?.isOpen == true { return member }
-                report(member.key)
+                if schema?.preservesUnknownFields == true { return member }
+                reportUnknown(member.key)
                 return nil
             }
         }
-        var present = member.value
-        if present.isNull, let known, !known.isNullable {
+        var effectiveValue = member.value
+        if effectiveValue.isNull, let memberSchema, !memberSchema.isNullable {
             // The null counts as absent and is replaced by the default.
-            guard let filled = filling(known) else { return nil }
-            present = filled
+            guard let schemaDefault = defaultValue(memberSchema) else { return nil }
+            effectiveValue = schemaDefault
         }
-        place.append(place.isEmpty ? member.key : ".\(member.key)")
-        defer { place.removeLast() }
-        return .init(key: member.key, value: value(present, known))
+        path.append(path.isEmpty ? member.key : ".\(member.key)")
+        defer { path.removeLast() }
+        return .init(key: member.key, value: normalizeValue(effectiveValue, memberSchema))
     }
 
-    private mutating func report(_ name: String) {
-        guard unknown.count < Self.unknownMax else { return }
-        unknown.append(place.joined() + (place.isEmpty ? name : ".\(name)"))
+    private mutating func reportUnknown(_ name: String) {
+        guard unknown.count < Self.unknownFieldsMax else { return }
+        unknown.append(path.joined() + (path.isEmpty ? name : ".\(name)"))
     }
 
     /// Removes unknown fields from the metadata of an embedded resource.
-    private mutating func embedded(_ member: JSONObject.Member) -> JSONObject.Member {
+    private mutating func pruneEmbeddedMetadata(_ member: JSONObject.Member) -> JSONObject.Member {
         guard member.key == "metadata", let table, let type = table.type(named: Self.metadataType) else {
             return member
         }
         do throws(DecodeError) {
             let checked = try table.check(member.value, as: type)
-            let prefix = place.joined() + ".metadata."
+            let prefix = path.joined() + ".metadata."
             unknown += checked.unknownPaths.map { prefix + $0 }
             return .init(key: member.key, value: checked.object)
         } catch {

@@ -3,24 +3,24 @@
 extension PodDefaults {
     /// Defaults the pod-level resources: first the huge page limits that only containers set, then the missing
     /// requests.
-    static func ownResources(_ spec: inout JSON) {
+    static func defaultPodLevelResources(_ spec: inout JSON) {
         guard let resources = spec["resources"], case .object = resources else { return }
-        let isAsked = !isEmpty(resources["limits"]) || !isEmpty(resources["requests"])
-        if isAsked {
-            let limits = PodResources.ofContainers(spec, "limits").others.filter { name, _ in
+        let hasPodLevelResources = !isEmpty(resources["limits"]) || !isEmpty(resources["requests"])
+        if hasPodLevelResources {
+            let limits = PodResources.containerTotals(spec, "limits").others.filter { name, _ in
                 name.hasPrefix("hugepages-") && resources["requests", name] == nil
             }
-            fill(&spec, "limits", limits)
+            setMissingAmounts(&spec, "limits", limits)
         }
         guard let limits = spec["resources", "limits"]?.object, !limits.isEmpty else { return }
-        let requests = PodResources.ofContainers(spec, "requests").byName
-        fill(&spec, "requests", requests.filter { ["cpu", "memory"].contains($0.key) })
+        let requests = PodResources.containerTotals(spec, "requests").byName
+        setMissingAmounts(&spec, "requests", requests.filter { ["cpu", "memory"].contains($0.key) })
         for (name, limit) in limits.map({ ($0.key, $0.value) }) where PodResources.isPodLevel(name) {
             if spec["resources", "requests", name] == nil { spec["resources", "requests", name] = limit }
         }
     }
 
-    private static func fill(_ spec: inout JSON, _ list: String, _ amounts: [String: Quantity]) {
+    private static func setMissingAmounts(_ spec: inout JSON, _ list: String, _ amounts: [String: Quantity]) {
         for (name, amount) in amounts.sorted(by: { $0.key < $1.key }) where spec["resources", list, name] == nil {
             spec["resources", list, name] = .string(amount.text)
         }

@@ -12,7 +12,7 @@ package final class SchemaTable: Sendable {
     package let served: [ResourceSchema]
     private let byResource: [GroupVersionResource: Int]
     private let byKind: [GroupVersionKind: Int]
-    private let shapes: DefinitionTable
+    private let definitionTable: DefinitionTable
 
     /// The table that is built into the binary.
     package convenience init() {
@@ -20,17 +20,17 @@ package final class SchemaTable: Sendable {
         self.init(scan.resources, DefinitionTable(scan))
     }
 
-    private init(_ resources: [ResourceSchema], _ shapes: DefinitionTable) {
+    private init(_ resources: [ResourceSchema], _ definitionTable: DefinitionTable) {
         self.resources = resources
-        self.shapes = shapes
+        self.definitionTable = definitionTable
         served = resources.filter(\.isServed)
         byResource = Dictionary(
             resources.enumerated().map { ($1.resource, $0) }, uniquingKeysWith: { first, _ in first })
         byKind = Dictionary(resources.enumerated().map { ($1.kind, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Returns a new table with `more` appended to the resources of this one.
-    package func adding(_ more: [ResourceSchema]) -> SchemaTable { SchemaTable(resources + more, shapes) }
+    /// Returns a new table with `additional` appended to the resources of this one.
+    package func adding(_ additional: [ResourceSchema]) -> SchemaTable { SchemaTable(resources + additional, definitionTable) }
 
     package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name].map { resources[$0] } }
 
@@ -38,30 +38,30 @@ package final class SchemaTable: Sendable {
     package func resource(kind: GroupVersionKind) -> ResourceSchema? { byKind[kind].map { resources[$0] } }
 
     /// The definition with a full name (`io.k8s.api.core.v1.Pod`).
-    package func type(named name: String) -> TypeSchema? { shapes.ids[name].map(type) }
+    package func type(named name: String) -> TypeSchema? { definitionTable.ids[name].map(type) }
 
     /// The definition of a kind, including kinds that are not resources (DeleteOptions, Scale, Eviction, lists).
     package func type(of kind: GroupVersionKind) -> TypeSchema? {
-        if let id = shapes.ofKind[kind] { return type(id) }
-        let isOptions = ["DeleteOptions", "WatchEvent", "Status"].contains(kind.kind)
-        return isOptions ? type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(kind.kind)") : nil
+        if let id = definitionTable.idsByKind[kind] { return type(id) }
+        let isMetaKind = ["DeleteOptions", "WatchEvent", "Status"].contains(kind.kind)
+        return isMetaKind ? type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(kind.kind)") : nil
     }
 
     /// The definition with this ID. It is parsed on first use.
-    package func type(_ id: TypeID) -> TypeSchema { shapes.type(id) }
+    package func type(_ id: TypeID) -> TypeSchema { definitionTable.type(id) }
 
     /// The protobuf layout of a definition. It is compiled on first use and stays valid as long as this table.
-    func layout(_ id: TypeID) -> UnsafePointer<WireLayout> { shapes.layouts.layout(id, self) }
+    func layout(_ id: TypeID) -> UnsafePointer<WireLayout> { definitionTable.layouts.layout(id, self) }
 
     /// The full names of all definitions, in table order.
-    package var definitions: [String] { shapes.names }
+    package var definitions: [String] { definitionTable.names }
 }
 
 /// The built-in definitions, which all tables share.
 private final class DefinitionTable: Sendable {
     let names: [String]
     let ids: [String: TypeID]
-    let ofKind: [GroupVersionKind: TypeID]
+    let idsByKind: [GroupVersionKind: TypeID]
     let layouts = WireLayouts()
     private let spans: [Range<Int>]
     private let parsed: Mutex<[TypeSchema?]>
@@ -71,18 +71,18 @@ private final class DefinitionTable: Sendable {
         spans = scan.definitionSpans
         ids = Dictionary(
             scan.definitionNames.enumerated().map { ($1, TypeID($0)) }, uniquingKeysWith: { first, _ in first })
-        ofKind = Dictionary(scan.kinds, uniquingKeysWith: { first, _ in first })
+        idsByKind = Dictionary(scan.kinds, uniquingKeysWith: { first, _ in first })
         parsed = Mutex(Array(repeating: nil, count: scan.definitionNames.count))
     }
 
     func type(_ id: TypeID) -> TypeSchema {
         parsed.withLock { cache in
             precondition(cache.indices.contains(id.index), "a type of another table: \(id.index)")
-            if let found = cache[id.index] { return found }
+            if let cached = cache[id.index] { return cached }
             let fields = SchemaText.embedded.fields(in: spans[id.index]) { ids[$0] }
-            let made = TypeSchema(id: id, name: names[id.index], fields: fields)
-            cache[id.index] = made
-            return made
+            let schema = TypeSchema(id: id, name: names[id.index], fields: fields)
+            cache[id.index] = schema
+            return schema
         }
     }
 }

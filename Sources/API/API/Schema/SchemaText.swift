@@ -15,16 +15,16 @@ struct SchemaText: Sendable {
     /// The tab-separated fields of the line in `span`.
     func columns(_ span: Range<Int>) -> [String] {
         let line = UnsafeRawBufferPointer(rebasing: bytes[span])
-        return line.split(separator: 9, omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
+        return line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Calls `body` with each line's span and first byte.
-    func eachLine(in span: Range<Int>, _ body: (Range<Int>, UInt8) -> Void) {
+    func forEachLine(in span: Range<Int>, _ body: (Range<Int>, UInt8) -> Void) {
         let bytes = bytes
         var start = span.lowerBound
         while start < span.upperBound {
             var end = start
-            while end < span.upperBound && bytes[end] != 10 { end += 1 }
+            while end < span.upperBound && bytes[end] != UInt8(ascii: "\n") { end += 1 }
             if end > start { body(start..<end, bytes[start]) }
             start = end + 1
         }
@@ -33,17 +33,17 @@ struct SchemaText: Sendable {
     /// The fields of the definition whose `F` rows are in `span`.
     func fields(in span: Range<Int>, _ resolve: (String) -> TypeID?) -> [FieldSchema] {
         var fields: [FieldSchema] = []
-        eachLine(in: span) { line, _ in fields.append(FieldRow(columns(line), resolve).field) }
+        forEachLine(in: span) { line, _ in fields.append(FieldRow(columns(line), resolve).field) }
         return fields
     }
 
     /// Expands a short type name: `meta.v1.ObjectMeta` becomes `io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta`.
     static func fullName(_ short: String) -> String {
-        let prefixes = [
+        let prefixes: [(short: String, full: String)] = [
             ("meta.", "io.k8s.apimachinery.pkg.apis."), ("apiextensions.", "io.k8s.apiextensions-apiserver.pkg.apis."),
             ("apiregistration.", "io.k8s.kube-aggregator.pkg.apis.")
         ]
-        return (prefixes.first { short.hasPrefix($0.0) }?.1 ?? "io.k8s.api.") + short
+        return (prefixes.first { short.hasPrefix($0.short) }?.full ?? "io.k8s.api.") + short
     }
 
     /// Parses a kind such as `policy/v1/Eviction` or `v1/Pod`.
@@ -62,17 +62,17 @@ struct SchemaScan {
     private(set) var kinds: [(GroupVersionKind, TypeID)] = []
 
     init(_ text: SchemaText) {
-        var open = 0
-        text.eachLine(in: 0..<text.bytes.count) { line, mark in
-            if mark == UInt8(ascii: "F") {
-                open = line.upperBound
+        var previousLineEnd = 0
+        text.forEachLine(in: 0..<text.bytes.count) { line, rowType in
+            if rowType == UInt8(ascii: "F") {
+                previousLineEnd = line.upperBound
                 return
             }
-            closeDefinition(at: open)
-            addRow(text.columns(line), mark, end: line.upperBound)
-            open = line.upperBound
+            closeDefinition(at: previousLineEnd)
+            addRow(text.columns(line), rowType, end: line.upperBound)
+            previousLineEnd = line.upperBound
         }
-        closeDefinition(at: open)
+        closeDefinition(at: previousLineEnd)
     }
 
     /// Ends the span of the last definition's `F` rows at `end`, unless that span is already set.
@@ -83,12 +83,13 @@ struct SchemaScan {
         definitionSpans[last] = definitionSpans[last].lowerBound..<end
     }
 
-    private mutating func addRow(_ columns: [String], _ mark: UInt8, end: Int) {
-        switch mark {
-        case UInt8(ascii: "R"): resources.append(Self.resource(columns))
-        case UInt8(ascii: "S"): resources[resources.count - 1].subresources.append(Self.subresource(columns))
-        case UInt8(ascii: "C"): resources[resources.count - 1].columns.append(Self.column(columns))
+    private mutating func addRow(_ columns: [String], _ rowType: UInt8, end: Int) {
+        switch rowType {
+        case UInt8(ascii: "R"): resources.append(Self.parseResource(columns))
+        case UInt8(ascii: "S"): resources[resources.count - 1].subresources.append(Self.parseSubresource(columns))
+        case UInt8(ascii: "C"): resources[resources.count - 1].columns.append(Self.parseColumn(columns))
         case UInt8(ascii: "T"):
+            // The columns are: T, short name, the kinds that have this definition.
             definitionNames.append(SchemaText.fullName(columns[1]))
             definitionSpans.append(end..<end)
             for kind in columns[2].split(separator: ",") {
@@ -98,30 +99,32 @@ struct SchemaScan {
         }
     }
 
-    private static func resource(_ row: [String]) -> ResourceSchema {
+    private static func parseResource(_ row: [String]) -> ResourceSchema {
         // The columns are: R, group, version, kind, plural, singular, short names, flags (`n` namespaced, `s` served),
         // verbs, categories, definition, selectable fields.
         ResourceSchema(
             resource: GroupVersionResource(row[1], row[2], row[4]), kind: GroupVersionKind(row[1], row[2], row[3]),
             singular: row[5],
-            shortNames: names(row[6]), isNamespaced: row[7].contains("n"), verbs: verbs(row[8]),
-            categories: names(row[9]),
+            shortNames: splitAtCommas(row[6]), isNamespaced: row[7].contains("n"), verbs: parseVerbs(row[8]),
+            categories: splitAtCommas(row[9]),
             isServed: row[7].contains("s"), definition: SchemaText.fullName(row[10]), subresources: [], columns: [],
-            selectableFields: names(row[11]))
+            selectableFields: splitAtCommas(row[11]))
     }
 
-    private static func subresource(_ row: [String]) -> SubresourceSchema {
-        SubresourceSchema(name: row[1], kind: SchemaText.kind(row[2]), verbs: verbs(row[3]))
+    /// The columns are: S, name, kind, verbs.
+    private static func parseSubresource(_ row: [String]) -> SubresourceSchema {
+        SubresourceSchema(name: row[1], kind: SchemaText.kind(row[2]), verbs: parseVerbs(row[3]))
     }
 
-    private static func column(_ row: [String]) -> ColumnSchema {
+    /// The columns are: C, name, type, format, priority.
+    private static func parseColumn(_ row: [String]) -> ColumnSchema {
         ColumnSchema(name: row[1], type: row[2], format: row[3], priority: Int(row[4]) ?? 0)
     }
 
-    private static func names(_ text: String) -> [String] { text.split(separator: ",").map(String.init) }
+    private static func splitAtCommas(_ text: String) -> [String] { text.split(separator: ",").map(String.init) }
 
-    private static func verbs(_ text: String) -> [String] {
-        text == "*" ? ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"] : names(text)
+    private static func parseVerbs(_ text: String) -> [String] {
+        text == "*" ? ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"] : splitAtCommas(text)
     }
 }
 
@@ -137,18 +140,18 @@ struct FieldRow {
             if let letter = attribute.first { flags[letter] = String(attribute.dropFirst()) }
         }
         field = FieldSchema(
-            name: row[1], type: Self.type(row[2][...], resolve), isRequired: flags["r"] != nil,
+            name: row[1], type: Self.parseType(row[2][...], resolve), isRequired: flags["r"] != nil,
             protoPath: row[3].split(separator: ".").compactMap { UInt32($0) },
-            defaultValue: flags["D"].flatMap(Self.constant),
+            defaultValue: flags["D"].flatMap(Self.parseDefault),
             enumValues: (flags["E"] ?? "").split(separator: "|").map(String.init),
-            listType: flags["L"].map(Self.listType),
+            listType: flags["L"].map(Self.parseListType),
             isAtomicMap: flags["A"] != nil, mergesPatch: flags["M"] != nil, retainsKeys: flags["K"] != nil,
             mergeKey: flags["M"].flatMap { $0.isEmpty ? nil : $0 }, dropsZero: flags["z"] != nil,
             keepsEmpty: flags["e"] != nil,
             goType: flags["g"])
     }
 
-    private static func listType(_ text: String) -> ListType {
+    private static func parseListType(_ text: String) -> ListType {
         switch text {
         case "a": .atomic
         case "s": .set
@@ -156,28 +159,28 @@ struct FieldRow {
         }
     }
 
-    private static func constant(_ text: String) -> JSON? {
+    private static func parseDefault(_ text: String) -> JSON? {
         do { return try JSON.parse(Array(text.utf8)) } catch { return .string(text) }
     }
 
     /// Parses a type: `[` is a list and `{` a map of the type that follows, `@` a reference to a definition, and `|` a
-    /// union with a `TypeAlternative`. The other letters are those in `scalars`.
-    private static func type(_ text: Substring, _ resolve: (String) -> TypeID?) -> FieldType {
+    /// union with a `TypeAlternative`. The other letters are those in `scalarTypes`.
+    private static func parseType(_ text: Substring, _ resolve: (String) -> TypeID?) -> FieldType {
         let rest = text.dropFirst()
         switch text.first {
-        case "[": return .list(type(rest, resolve))
-        case "{": return .map(type(rest, resolve))
+        case "[": return .list(parseType(rest, resolve))
+        case "{": return .map(parseType(rest, resolve))
         case "|":
-            guard let other = rest.first.flatMap({ TypeAlternative(rawValue: $0) }),
-                case .reference(let id) = type(rest.dropFirst(), resolve)
+            guard let alternative = rest.first.flatMap({ TypeAlternative(rawValue: $0) }),
+                case .reference(let id) = parseType(rest.dropFirst(), resolve)
             else { return .raw }
-            return .either(id, or: other)
+            return .either(id, or: alternative)
         case "@": return resolve(SchemaText.fullName(String(rest))).map { .reference($0) } ?? .raw
-        default: return scalars[String(text)] ?? .raw
+        default: return scalarTypes[String(text)] ?? .raw
         }
     }
 
-    private static let scalars: [String: FieldType] = [
+    private static let scalarTypes: [String: FieldType] = [
         "s": .string, "i": .int32, "l": .int64, "b": .bool, "d": .double, "q": .quantity, "o": .intOrString, "t": .time,
         "u": .microTime,
         "y": .bytes, "x": .raw

@@ -26,18 +26,18 @@ package struct CheckedObject: Sendable {
 extension SchemaTable {
     /// Checks types, drops unknown fields and normalizes values. An object whose kind has no definition is returned
     /// unchanged.
-    package func check(_ tree: JSON, as kind: GroupVersionKind) throws(DecodeError) -> CheckedObject {
-        guard let schema = type(of: kind) else { return CheckedObject(object: tree, unknownPaths: []) }
-        return try check(tree, as: schema)
+    package func check(_ json: JSON, as kind: GroupVersionKind) throws(DecodeError) -> CheckedObject {
+        guard let schema = type(of: kind) else { return CheckedObject(object: json, unknownPaths: []) }
+        return try check(json, as: schema)
     }
 
-    package func check(_ tree: JSON, as schema: TypeSchema) throws(DecodeError) -> CheckedObject {
-        guard case .object(let object) = tree else {
+    package func check(_ json: JSON, as schema: TypeSchema) throws(DecodeError) -> CheckedObject {
+        guard case .object(let object) = json else {
             throw DecodeError(
-                message: "json: cannot unmarshal \(Go.jsonType(tree)) into Go value of type \(schema.goType)")
+                message: "json: cannot unmarshal \(Go.jsonType(json)) into Go value of type \(schema.goType)")
         }
         var check = TypeCheck(table: self)
-        let result = try check.object(object, schema)
+        let result = try check.checkObject(object, schema)
         return CheckedObject(object: .object(result), unknownPaths: check.unknownPaths)
     }
 }
@@ -46,10 +46,10 @@ struct TypeCheck {
     let table: SchemaTable
     private(set) var unknownPaths: [String] = []
     /// The path from the root to the current value.
-    private var place: [Step] = []
+    private var currentPath: [PathStep] = []
     private static let unknownFieldsMax = 100
 
-    private enum Step {
+    private enum PathStep {
         case field(String)
         case key(String)
         case index(Int)
@@ -57,7 +57,7 @@ struct TypeCheck {
 
     init(table: SchemaTable) { self.table = table }
 
-    mutating func object(_ object: JSONObject, _ schema: TypeSchema) throws(DecodeError) -> JSONObject {
+    mutating func checkObject(_ object: JSONObject, _ schema: TypeSchema) throws(DecodeError) -> JSONObject {
         var members: [JSONObject.Member] = []
         members.reserveCapacity(object.count)
         for member in object {
@@ -66,10 +66,10 @@ struct TypeCheck {
                 continue
             }
             if member.value.isNull { continue }
-            place.append(.field(member.key))
-            let value = try value(member.value, field.type, field, schema)
-            place.removeLast()
-            if !Self.isMeaningless(value, field) { members.append(.init(key: member.key, value: value)) }
+            currentPath.append(.field(member.key))
+            let value = try checkValue(member.value, field.type, field, schema)
+            currentPath.removeLast()
+            if !Self.isOmittedAsEmpty(value, field) { members.append(.init(key: member.key, value: value)) }
         }
         return JSONObject(uniqueMembers: members)
     }
@@ -77,7 +77,7 @@ struct TypeCheck {
     private mutating func reportUnknown(_ key: String) {
         guard unknownPaths.count < Self.unknownFieldsMax else { return }
         var path = ""
-        for step in place + [.field(key)] {
+        for step in currentPath + [.field(key)] {
             switch step {
             case .field(let name), .key(let name): path += path.isEmpty ? name : ".\(name)"
             case .index(let index): path += "[\(index)]"
@@ -87,7 +87,7 @@ struct TypeCheck {
     }
 
     /// Whether Go would omit this value when it serializes the object again (`omitempty`).
-    private static func isMeaningless(_ value: JSON, _ field: FieldSchema) -> Bool {
+    private static func isOmittedAsEmpty(_ value: JSON, _ field: FieldSchema) -> Bool {
         if field.isRequired || field.keepsEmpty || field.type == .raw { return false }
         if case .either = field.type { return false }
         switch value {
@@ -101,7 +101,9 @@ struct TypeCheck {
         }
     }
 
-    private mutating func value(
+    /// `field` is the field that holds the value or its list or map, and `owner` is the type that has this field. Both
+    /// are needed for error messages.
+    private mutating func checkValue(
         _ json: JSON, _ type: FieldType, _ field: FieldSchema, _ owner: TypeSchema
     )
         throws(DecodeError) -> JSON
@@ -111,65 +113,65 @@ struct TypeCheck {
             // Use a separate checker, so that unknown fields in here are not reported. Upstream does not report them
             // either.
             var nested = TypeCheck(table: table)
-            nested.place = place
-            return .object(try nested.object(inner, table.type(id)))
+            nested.currentPath = currentPath
+            return .object(try nested.checkObject(inner, table.type(id)))
         case (.raw, _), (.either, _), (.string, .string), (.bool, .bool), (.double, .int), (.double, .double):
             return json
         case (.int32, .int(let number)):
-            guard Int32(exactly: number) != nil else { throw mismatch("number \(number)", type, field, owner) }
+            guard Int32(exactly: number) != nil else { throw typeMismatch("number \(number)", type, field, owner) }
             return json
         case (.int64, .int): return json
         case (.int32, .double(let number)), (.int64, .double(let number)):
-            guard let whole = json.int, type == .int64 || Int32(exactly: whole) != nil else {
-                throw mismatch("number \(JSON.double(number).text)", type, field, owner)
+            guard let integer = json.int, type == .int64 || Int32(exactly: integer) != nil else {
+                throw typeMismatch("number \(JSON.double(number).text)", type, field, owner)
             }
-            return .int(whole)
-        case (.quantity, _): return try quantity(json)
+            return .int(integer)
+        case (.quantity, _): return try canonicalQuantity(json)
         case (.intOrString, .string): return json
         case (.intOrString, .int(let number)) where Int32(exactly: number) != nil: return json
         case (.intOrString, _):
-            throw mismatch(json.double == nil ? Go.jsonType(json) : "number \(json.text)", .int32, field, owner)
-        case (.time, .string(let text)): return try time(text, isMicro: false)
-        case (.microTime, .string(let text)): return try time(text, isMicro: true)
-        case (.time, _), (.microTime, _): throw mismatch(Go.jsonType(json), "string", owner)
-        case (.bytes, .string(let text)): return try bytes(text)
-        case (.list(let element), .array(let values)): return .array(try list(values, element, field, owner))
-        case (.map(let element), .object(let object)): return .object(try map(object, element, field, owner))
-        case (.reference(let id), .object(let inner)): return .object(try object(inner, table.type(id)))
-        default: throw mismatch(Go.jsonType(json), type, field, owner)
+            throw typeMismatch(json.double == nil ? Go.jsonType(json) : "number \(json.text)", .int32, field, owner)
+        case (.time, .string(let text)): return try canonicalTime(text, isMicro: false)
+        case (.microTime, .string(let text)): return try canonicalTime(text, isMicro: true)
+        case (.time, _), (.microTime, _): throw typeMismatch(Go.jsonType(json), "string", owner)
+        case (.bytes, .string(let text)): return try canonicalBase64(text)
+        case (.list(let element), .array(let values)): return .array(try checkList(values, element, field, owner))
+        case (.map(let element), .object(let object)): return .object(try checkMap(object, element, field, owner))
+        case (.reference(let id), .object(let inner)): return .object(try checkObject(inner, table.type(id)))
+        default: throw typeMismatch(Go.jsonType(json), type, field, owner)
         }
     }
 
-    private mutating func list(
+    private mutating func checkList(
         _ values: [JSON], _ element: FieldType, _ field: FieldSchema, _ owner: TypeSchema
     ) throws(DecodeError) -> [JSON] {
         var result: [JSON] = []
         result.reserveCapacity(values.count)
         for (index, item) in values.enumerated() {
-            place.append(.index(index))
-            result.append(item.isNull ? Self.zero(element) : try value(item, element, field, owner))
-            place.removeLast()
+            currentPath.append(.index(index))
+            result.append(item.isNull ? Self.zeroValue(element) : try checkValue(item, element, field, owner))
+            currentPath.removeLast()
         }
         return result
     }
 
-    private mutating func map(
+    private mutating func checkMap(
         _ object: JSONObject, _ element: FieldType, _ field: FieldSchema, _ owner: TypeSchema
     ) throws(DecodeError) -> JSONObject {
         var members: [JSONObject.Member] = []
         members.reserveCapacity(object.count)
         for member in object {
-            place.append(.key(member.key))
-            var value = member.value.isNull ? Self.zero(element) : try value(member.value, element, field, owner)
+            currentPath.append(.key(member.key))
+            var value = member.value.isNull ? Self.zeroValue(element) : try checkValue(member.value, element, field, owner)
             if element == .quantity, let amount = Quantity(value) { value = .string(amount.roundedUpToMilli.text) }
             members.append(.init(key: member.key, value: value))
-            place.removeLast()
+            currentPath.removeLast()
         }
         return JSONObject(uniqueMembers: members)
     }
 
     /// The value that Go reads from a null element.
-    private static func zero(_ type: FieldType) -> JSON {
+    private static func zeroValue(_ type: FieldType) -> JSON {
         switch type {
         case .string, .bytes: ""
         case .int32, .int64, .double: 0
@@ -181,16 +183,16 @@ struct TypeCheck {
         }
     }
 
-    private func mismatch(_ found: String, _ type: FieldType, _ field: FieldSchema, _ owner: TypeSchema) -> DecodeError
+    private func typeMismatch(_ actualType: String, _ type: FieldType, _ field: FieldSchema, _ owner: TypeSchema) -> DecodeError
     {
-        mismatch(found, goType(type, field), owner)
+        typeMismatch(actualType, goType(type, field), owner)
     }
 
-    private func mismatch(_ found: String, _ goType: String, _ owner: TypeSchema) -> DecodeError {
-        let names = place.compactMap { step -> String? in if case .field(let name) = step { name } else { nil } }
+    private func typeMismatch(_ actualType: String, _ goType: String, _ owner: TypeSchema) -> DecodeError {
+        let names = currentPath.compactMap { step -> String? in if case .field(let name) = step { name } else { nil } }
         let path = ([owner.goName] + names).joined(separator: ".")
         return DecodeError(
-            message: "json: cannot unmarshal \(found) into Go struct field \(path) of type \(goType)")
+            message: "json: cannot unmarshal \(actualType) into Go struct field \(path) of type \(goType)")
     }
 
     private func goType(_ type: FieldType, _ field: FieldSchema) -> String {
@@ -216,7 +218,7 @@ struct TypeCheck {
 
 // Values that have a canonical form.
 extension TypeCheck {
-    private func quantity(_ json: JSON) throws(DecodeError) -> JSON {
+    private func canonicalQuantity(_ json: JSON) throws(DecodeError) -> JSON {
         let text: String
         switch json {
         case .string(let value): text = value
@@ -229,7 +231,7 @@ extension TypeCheck {
         }
     }
 
-    private func time(_ text: String, isMicro: Bool) throws(DecodeError) -> JSON {
+    private func canonicalTime(_ text: String, isMicro: Bool) throws(DecodeError) -> JSON {
         let layout = isMicro ? "2006-01-02T15:04:05.000000Z07:00" : "2006-01-02T15:04:05Z07:00"
         guard let parts = Timestamp.parts(text) else {
             throw DecodeError(
@@ -237,6 +239,7 @@ extension TypeCheck {
                     "parsing time \(Go.quote(text)) as \(Go.quote(layout)): cannot parse \(Go.quote(text)) as \"2006\"")
         }
         if !isMicro { return .string(Timestamp.text(seconds: parts.seconds, microseconds: nil)) }
+        // A MicroTime has exactly six fractional digits after the 19 bytes of `2006-01-02T15:04:05`.
         let rest = text.utf8.dropFirst(19)
         let digits = rest.dropFirst().prefix { $0.isDigit }.count
         guard rest.first == UInt8(ascii: "."), digits == 6 else {
@@ -250,10 +253,11 @@ extension TypeCheck {
         return .string(Timestamp.text(seconds: parts.seconds, microseconds: parts.nanoseconds / 1000))
     }
 
-    private func bytes(_ text: String) throws(DecodeError) -> JSON {
+    private func canonicalBase64(_ text: String) throws(DecodeError) -> JSON {
         do throws(Base64Error) {
             let decoded = try Base64.decode(text)
-            return text.utf8.contains(10) || text.utf8.contains(13) ? .string(Base64.encode(decoded)) : .string(text)
+            let hasLineBreaks = text.utf8.contains(UInt8(ascii: "\n")) || text.utf8.contains(UInt8(ascii: "\r"))
+            return hasLineBreaks ? .string(Base64.encode(decoded)) : .string(text)
         } catch {
             throw DecodeError(message: "illegal base64 data at input byte \(error.offset)")
         }

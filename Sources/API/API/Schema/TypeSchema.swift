@@ -81,7 +81,7 @@ package final class TypeSchema: Sendable {
     package let goName: String
     /// The Go type with its package: `v1.PodSpec`.
     package let goType: String
-    private let indexes: [String: Int]
+    private let indexByName: [String: Int]
     /// The fields by protobuf field number.
     package let wire: WireNode
     /// For each field, its position in an encoded message; nil for a field without a protobuf number.
@@ -94,15 +94,15 @@ package final class TypeSchema: Sendable {
         let parts = name.split(separator: ".")
         goName = String(parts.last ?? "")
         goType = parts.suffix(2).joined(separator: ".")
-        indexes = Dictionary(fields.enumerated().map { ($1.name, $0) }, uniquingKeysWith: { first, _ in first })
+        indexByName = Dictionary(fields.enumerated().map { ($1.name, $0) }, uniquingKeysWith: { first, _ in first })
         wire = WireNode(fields)
-        let written = fields.indices.filter { !fields[$0].protoPath.isEmpty }
+        let protobufOrder = fields.indices.filter { !fields[$0].protoPath.isEmpty }
             .sorted { fields[$0].protoPath.lexicographicallyPrecedes(fields[$1].protoPath) }
-        wireRanks = fields.indices.map(written.firstIndex)
+        wireRanks = fields.indices.map(protobufOrder.firstIndex)
     }
 
-    package func field(_ name: String) -> FieldSchema? { indexes[name].map { fields[$0] } }
-    package func index(of name: String) -> Int? { indexes[name] }
+    package func field(_ name: String) -> FieldSchema? { indexByName[name].map { fields[$0] } }
+    package func index(of name: String) -> Int? { indexByName[name] }
 }
 
 /// Maps the field numbers of a message to fields, or to embedded messages whose fields appear inline in JSON.

@@ -30,6 +30,7 @@ struct WireLayout {
         return nil
     }
 
+    /// A cheap hash of the length and the first, last and middle bytes. Its 8 bits are the index of a bucket.
     @inline(__always)
     fileprivate static func hash(_ name: UnsafePointer<UInt8>, _ count: Int) -> UInt8 {
         UInt8(truncatingIfNeeded: count) &* 29 &+ name[0] &* 11 &+ name[count &- 1] &* 5 &+ name[count >> 1]
@@ -95,7 +96,7 @@ final class WireLayouts: Sendable {
     }
 
     private static func compile(_ id: TypeID, _ table: SchemaTable, _ all: inout [TypeID: Compiled]) -> Compiled {
-        if let found = all[id] { return found }
+        if let existing = all[id] { return existing }
         let buckets = UnsafeMutablePointer<UInt8>.allocate(capacity: WireLayout.bucketCount)
         buckets.initialize(repeating: 0, count: WireLayout.bucketCount)
         let entry = Compiled(layout: .allocate(capacity: 1))
@@ -109,11 +110,11 @@ final class WireLayouts: Sendable {
         else { return entry }
         let fields = UnsafeMutableBufferPointer<WireField>.allocate(capacity: sorted.count)
         for (index, schema) in sorted.enumerated() {
-            var made = field(schema) { UnsafePointer(compile($0, table, &all).layout) }
-            made.outer = group(of: schema, level: 0, among: sorted)
-            made.inner = group(of: schema, level: 1, among: sorted)
-            fields.initializeElement(at: index, to: made)
-            var bucket = WireLayout.hash(made.name, made.nameBytes)
+            var wireField = makeField(schema) { UnsafePointer(compile($0, table, &all).layout) }
+            wireField.outer = group(of: schema, level: 0, among: sorted)
+            wireField.inner = group(of: schema, level: 1, among: sorted)
+            fields.initializeElement(at: index, to: wireField)
+            var bucket = WireLayout.hash(wireField.name, wireField.nameBytes)
             while buckets[Int(bucket)] != 0 { bucket &+= 1 }
             buckets[Int(bucket)] = UInt8(index + 1)
         }
@@ -122,7 +123,7 @@ final class WireLayouts: Sendable {
         return entry
     }
 
-    private static func field(_ schema: FieldSchema, _ resolve: (TypeID) -> UnsafePointer<WireLayout>) -> WireField {
+    private static func makeField(_ schema: FieldSchema, _ resolve: (TypeID) -> UnsafePointer<WireLayout>) -> WireField {
         let (shape, element): (WireField.Shape, FieldType) =
             switch schema.type {
             case .list(let element): (.list, element)
@@ -140,10 +141,10 @@ final class WireLayouts: Sendable {
         name.initialize(from: bytes, count: bytes.count)
         return WireField(
             name: name, nameBytes: bytes.count, number: schema.protoPath.last ?? 0, shape: shape,
-            value: value(element), layout: layout)
+            value: wireValue(element), layout: layout)
     }
 
-    private static func value(_ type: FieldType) -> WireField.Value {
+    private static func wireValue(_ type: FieldType) -> WireField.Value {
         switch type {
         case .string: .string
         case .int32, .int64: .integer

@@ -4,66 +4,66 @@
 
 enum ZeroFields {
     /// Adds the fields that upstream always serializes for this kind.
-    static func fill(_ object: inout JSON, _ kind: GroupVersionKind) {
+    static func add(_ object: inout JSON, _ kind: GroupVersionKind) {
         switch (kind.group, kind.kind) {
-        case ("", "Pod"): pod(&object)
+        case ("", "Pod"): addPodFields(&object)
         case ("", "Node"):
-            conditions(&object, ["lastHeartbeatTime", "lastTransitionTime"])
-            object.inside("status") { status in
-                status.each("addresses") { address in for name in ["type", "address"] { address.zero(name, "") } }
+            addNullConditionTimes(&object, ["lastHeartbeatTime", "lastTransitionTime"])
+            object.ifPresent("status") { status in
+                status.forEachElement("addresses") { address in for name in ["type", "address"] { address.setIfAbsent(name, "") } }
             }
         case ("", "Namespace"), ("", "ReplicationController"), ("apps", "ReplicaSet"), ("apps", "DaemonSet"):
-            conditions(&object, ["lastTransitionTime"])
-        case ("apps", "Deployment"): conditions(&object, ["lastUpdateTime", "lastTransitionTime"])
+            addNullConditionTimes(&object, ["lastTransitionTime"])
+        case ("apps", "Deployment"): addNullConditionTimes(&object, ["lastUpdateTime", "lastTransitionTime"])
         case ("", "Event"):
-            for name in ["involvedObject", "source"] { object.zero(name, [:]) }
-            for name in ["firstTimestamp", "lastTimestamp", "eventTime"] { object.zero(name, .null) }
-            for name in ["reportingComponent", "reportingInstance"] { object.zero(name, "") }
-            object.inside("series") { $0.zero("lastObservedTime", .null) }
+            for name in ["involvedObject", "source"] { object.setIfAbsent(name, [:]) }
+            for name in ["firstTimestamp", "lastTimestamp", "eventTime"] { object.setIfAbsent(name, .null) }
+            for name in ["reportingComponent", "reportingInstance"] { object.setIfAbsent(name, "") }
+            object.ifPresent("series") { $0.setIfAbsent("lastObservedTime", .null) }
         case ("discovery.k8s.io", "EndpointSlice"):
-            for name in ["endpoints", "ports"] { object.zero(name, .null) }
-            object.each("endpoints") { $0.zero("conditions", [:]) }
+            for name in ["endpoints", "ports"] { object.setIfAbsent(name, .null) }
+            object.forEachElement("endpoints") { $0.setIfAbsent("conditions", [:]) }
         case ("events.k8s.io", "Event"):
-            for name in ["regarding", "deprecatedSource"] { object.zero(name, [:]) }
+            for name in ["regarding", "deprecatedSource"] { object.setIfAbsent(name, [:]) }
             for name in ["eventTime", "deprecatedFirstTimestamp", "deprecatedLastTimestamp"] {
-                object.zero(name, .null)
+                object.setIfAbsent(name, .null)
             }
-        case ("coordination.k8s.io", "Lease"): object.zero("spec", [:])
-        case ("scheduling.k8s.io", "PriorityClass"): object.zero("value", 0)
+        case ("coordination.k8s.io", "Lease"): object.setIfAbsent("spec", [:])
+        case ("scheduling.k8s.io", "PriorityClass"): object.setIfAbsent("value", 0)
         case ("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole"):
-            object.zero("rules", .null)
-        case ("admissionregistration.k8s.io", _): AdmissionDefaults.fillZeros(&object, kind.kind)
-        default: PlatformDefaults.fillZeros(&object, kind)
+            object.setIfAbsent("rules", .null)
+        case ("admissionregistration.k8s.io", _): AdmissionDefaults.addZeroFields(&object, kind.kind)
+        default: PlatformDefaults.addZeroFields(&object, kind)
         }
     }
 
-    private static func pod(_ object: inout JSON) {
-        object.inside("status") { status in
-            status.each("conditions") { condition in
-                for name in ["lastProbeTime", "lastTransitionTime"] { condition.zero(name, .null) }
+    private static func addPodFields(_ object: inout JSON) {
+        object.ifPresent("status") { status in
+            status.forEachElement("conditions") { condition in
+                for name in ["lastProbeTime", "lastTransitionTime"] { condition.setIfAbsent(name, .null) }
             }
             for list in ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"] {
-                status.each(list) { container in
+                status.forEachElement(list) { container in
                     for name in ["state", "lastState"] {
-                        container.zero(name, [:])
-                        container.inside(name) { state(&$0) }
+                        container.setIfAbsent(name, [:])
+                        container.ifPresent(name) { addContainerStateFields(&$0) }
                     }
                 }
             }
         }
     }
 
-    private static func state(_ state: inout JSON) {
-        state.inside("running") { $0.zero("startedAt", .null) }
-        state.inside("terminated") { ended in
-            for name in ["startedAt", "finishedAt"] { ended.zero(name, .null) }
+    private static func addContainerStateFields(_ state: inout JSON) {
+        state.ifPresent("running") { $0.setIfAbsent("startedAt", .null) }
+        state.ifPresent("terminated") { terminated in
+            for name in ["startedAt", "finishedAt"] { terminated.setIfAbsent(name, .null) }
         }
     }
 
-    private static func conditions(_ object: inout JSON, _ times: [String]) {
-        object.inside("status") { status in
-            status.each("conditions") { condition in
-                for name in times { condition.zero(name, .null) }
+    private static func addNullConditionTimes(_ object: inout JSON, _ timeFields: [String]) {
+        object.ifPresent("status") { status in
+            status.forEachElement("conditions") { condition in
+                for name in timeFields { condition.setIfAbsent(name, .null) }
             }
         }
     }
@@ -71,7 +71,7 @@ enum ZeroFields {
 
 extension JSON {
     /// Adds a member that is absent.
-    mutating func zero(_ key: String, _ value: JSON) {
+    mutating func setIfAbsent(_ key: String, _ value: JSON) {
         guard case .object(let object) = self, object[key] == nil else { return }
         self[key] = value
     }

@@ -20,27 +20,27 @@ package struct FieldSelector: Sendable, Hashable {
 
     package var requirements: [Requirement]
     /// Whether field names are plain paths, as for custom resources, without the special cases of built-in kinds.
-    private var isPlain = false
+    private var usesPlainPaths = false
 
     package init(requirements: [Requirement]) { self.requirements = requirements }
 
     /// Parses a selector and, unless `resource` is nil, checks that it supports the fields. Throws a 400 error.
     package init(_ text: String, for resource: ResourceSchema?) throws(StatusError) {
         requirements = []
-        for part in Self.split(text) where !part.isEmpty {
+        for part in Self.splitAtCommas(text) where !part.isEmpty {
             guard requirements.count < Self.requirementsMax else {
                 throw Status.badRequest("too many field requirements")
             }
-            guard let requirement = Self.requirement(part) else {
+            guard let requirement = Self.parseRequirement(part) else {
                 throw Status.badRequest("invalid selector: '\(text)'; can't understand '\(part)'")
             }
             requirements.append(requirement)
         }
-        if let resource { try check(for: resource) }
-        isPlain = resource?.custom != nil
+        if let resource { try validateFields(for: resource) }
+        usesPlainPaths = resource?.custom != nil
     }
 
-    private mutating func check(for resource: ResourceSchema) throws(StatusError) {
+    private mutating func validateFields(for resource: ResourceSchema) throws(StatusError) {
         let metadata = resource.isNamespaced ? ["metadata.name", "metadata.namespace"] : ["metadata.name"]
         for index in requirements.indices {
             if resource.definition == "io.k8s.api.core.v1.Pod", requirements[index].field == "spec.host" {
@@ -49,15 +49,15 @@ package struct FieldSelector: Sendable, Hashable {
             let field = requirements[index].field
             if metadata.contains(field) || resource.selectableFields.contains(field) { continue }
             if resource.selectableFields.isEmpty && resource.custom == nil {
-                let known = metadata.map(Go.quote).joined(separator: ", ")
-                throw Status.badRequest("\(Go.quote(field)) is not a known field selector: only \(known)")
+                let supported = metadata.map(Go.quote).joined(separator: ", ")
+                throw Status.badRequest("\(Go.quote(field)) is not a known field selector: only \(supported)")
             }
             throw Status.badRequest("field label not supported: \(field)")
         }
     }
 
     /// Splits the text at commas that have no backslash before them.
-    private static func split(_ text: String) -> [String] {
+    private static func splitAtCommas(_ text: String) -> [String] {
         var parts: [String] = [""]
         var isEscaped = false
         for character in text {
@@ -71,7 +71,8 @@ package struct FieldSelector: Sendable, Hashable {
         return parts
     }
 
-    private static func requirement(_ part: String) -> Requirement? {
+    /// Parses `field=value`, `field==value` or `field!=value`; nil if it is malformed.
+    private static func parseRequirement(_ part: String) -> Requirement? {
         for (separator, isEqual) in [("!=", false), ("==", true), ("=", true)] {
             guard let range = part.firstRange(of: separator) else { continue }
             if separator == "=" || part[..<range.lowerBound].firstIndex(of: "=") == nil {
@@ -107,7 +108,7 @@ package struct FieldSelector: Sendable, Hashable {
     package func matches(_ object: JSON) -> Bool {
         requirements.allSatisfy { requirement in
             let values =
-                isPlain
+                usesPlainPaths
                 ? [Self.text(object.value(at: requirement.field.split(separator: ".").map(String.init)))]
                 : Self.values(of: requirement.field, in: object)
             return values.contains(requirement.value) == requirement.isEqual
@@ -143,8 +144,8 @@ package struct FieldSelector: Sendable, Hashable {
         case "reportingController":
             return [object["reportingController"]?.string ?? object["reportingComponent"]?.string ?? ""]
         case "spec.unschedulable", "spec.hostNetwork":
-            let last = field == "spec.unschedulable" ? "unschedulable" : "hostNetwork"
-            return [object["spec", last]?.bool == true ? "true" : "false"]
+            let key = field == "spec.unschedulable" ? "unschedulable" : "hostNetwork"
+            return [object["spec", key]?.bool == true ? "true" : "false"]
         default: return [text(object.value(at: path(field, in: object)))]
         }
     }

@@ -36,8 +36,8 @@ package struct LabelSelector: Sendable, Hashable {
     /// Parses a selector such as `a=b,c in (d,e),!f`. Throws a 400 error.
     package init(_ text: String) throws(StatusError) {
         var parser = LabelSelectorParser(text)
-        let requirements = try parser.requirements()
-        for requirement in requirements { try requirement.checkText() }
+        let requirements = try parser.parseRequirements()
+        for requirement in requirements { try requirement.validateKeyAndValues() }
         self.init(requirements: requirements)
     }
 
@@ -89,22 +89,22 @@ extension LabelSelector.Requirement {
     /// Reads an element of `matchExpressions`.
     init(expression: JSON) throws(StatusError) {
         let op = expression["operator"]?.string ?? ""
-        let known: [String: LabelSelector.Operator] = [
+        let operators: [String: LabelSelector.Operator] = [
             "In": .in, "NotIn": .notIn, "Exists": .exists, "DoesNotExist": .notExists
         ]
-        guard let found = known[op] else {
+        guard let parsedOperator = operators[op] else {
             throw Status.badRequest("\(Go.quote(op)) is not a valid label selector operator")
         }
         self.init(
-            key: expression["key"]?.string ?? "", op: found,
+            key: expression["key"]?.string ?? "", op: parsedOperator,
             values: expression["values"]?.elements.compactMap(\.string) ?? [])
-        try checkValues()
+        try validateValuesForOperator()
     }
 
     func matches(_ value: String?) -> Bool {
         switch op {
-        case .equals, .doubleEquals, .in: value.map(lists) ?? false
-        case .notEquals, .notIn: !(value.map(lists) ?? false)
+        case .equals, .doubleEquals, .in: value.map(containsValue) ?? false
+        case .notEquals, .notIn: !(value.map(containsValue) ?? false)
         case .exists: value != nil
         case .notExists: value == nil
         case .greater: compare(value) { $0 > $1 }
@@ -113,7 +113,7 @@ extension LabelSelector.Requirement {
     }
 
     /// Whether `values` contains `value`, by binary search.
-    private func lists(_ value: String) -> Bool {
+    private func containsValue(_ value: String) -> Bool {
         var low = 0
         var high = values.count
         while low < high {
@@ -123,21 +123,21 @@ extension LabelSelector.Requirement {
         return low < values.count && values[low] == value
     }
 
-    private func compare(_ value: String?, _ order: (Int64, Int64) -> Bool) -> Bool {
+    private func compare(_ value: String?, _ isOrdered: (Int64, Int64) -> Bool) -> Bool {
         guard let value, let left = Int64(value), let text = values.first, let right = Int64(text) else { return false }
-        return order(left, right)
+        return isOrdered(left, right)
     }
 
     /// Checks that the key and the values are valid for a label.
-    func checkText() throws(StatusError) {
-        if let problem = Names.qualifiedName(key).first { throw invalid("key", key, problem) }
+    func validateKeyAndValues() throws(StatusError) {
+        if let problem = Names.qualifiedName(key).first { throw invalidValueError("key", key, problem) }
         for (index, value) in values.enumerated() where op != .greater && op != .less {
-            if let problem = Names.labelValue(value).first { throw invalid("values[\(index)][\(key)]", value, problem) }
+            if let problem = Names.labelValue(value).first { throw invalidValueError("values[\(index)][\(key)]", value, problem) }
         }
-        try checkValues()
+        try validateValuesForOperator()
     }
 
-    private func checkValues() throws(StatusError) {
+    private func validateValuesForOperator() throws(StatusError) {
         switch op {
         case .in, .notIn:
             if values.isEmpty {
@@ -160,7 +160,7 @@ extension LabelSelector.Requirement {
 
     private var valuesText: String { JSON.array(values.map { .string($0) }).text }
 
-    private func invalid(_ field: String, _ value: String, _ problem: String) -> StatusError {
+    private func invalidValueError(_ field: String, _ value: String, _ problem: String) -> StatusError {
         Status.badRequest("unable to parse requirement: \(field): Invalid value: \(Go.quote(value)): \(problem)")
     }
 

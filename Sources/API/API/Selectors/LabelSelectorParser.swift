@@ -16,113 +16,115 @@ struct LabelSelectorParser {
 
     static let requirementsMax = 1000
     private var tokens: [Token] = []
-    private var at = 0
+    private var position = 0
 
     init(_ text: String) {
         var rest = text.utf8[...]
-        while let token = Self.take(&rest) { tokens.append(token) }
+        while let token = Self.scanToken(&rest) { tokens.append(token) }
     }
 
-    private static func take(_ rest: inout Substring.UTF8View) -> Token? {
-        rest = rest.drop { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }
+    private static func scanToken(_ rest: inout Substring.UTF8View) -> Token? {
+        rest = rest.drop { isWhitespace($0) }
         guard let first = rest.first else { return nil }
-        if isSpecial(first) {
+        if isSymbol(first) {
             let symbols = ["==", "!=", "=", "!", "(", ")", ",", ">", "<"]
             let symbol = symbols.first { rest.starts(with: $0.utf8) } ?? String(decoding: [first], as: UTF8.self)
             rest = rest.dropFirst(symbol.utf8.count)
             return .symbol(symbol)
         }
-        let word = rest.prefix { !isSpecial($0) && $0 != 0x20 && $0 != 0x09 && $0 != 0x0A && $0 != 0x0D }
+        let word = rest.prefix { !isSymbol($0) && !isWhitespace($0) }
         rest = rest[word.endIndex...]
         return .identifier(String(decoding: word, as: UTF8.self))
     }
 
-    private static func isSpecial(_ byte: UInt8) -> Bool { "=!(),><".utf8.contains(byte) }
-
-    private var next: Token { at < tokens.count ? tokens[at] : .end }
-
-    private mutating func advance() -> Token {
-        defer { at += 1 }
-        return next
+    private static func isWhitespace(_ byte: UInt8) -> Bool {
+        byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") || byte == UInt8(ascii: "\n")
+            || byte == UInt8(ascii: "\r")
     }
 
-    mutating func requirements() throws(StatusError) -> [LabelSelector.Requirement] {
-        var found: [LabelSelector.Requirement] = []
+    private static func isSymbol(_ byte: UInt8) -> Bool { "=!(),><".utf8.contains(byte) }
+
+    private var nextToken: Token { position < tokens.count ? tokens[position] : .end }
+
+    private mutating func advance() -> Token {
+        defer { position += 1 }
+        return nextToken
+    }
+
+    mutating func parseRequirements() throws(StatusError) -> [LabelSelector.Requirement] {
+        var requirements: [LabelSelector.Requirement] = []
         if tokens.isEmpty { return [] }
         while true {
-            guard found.count < Self.requirementsMax else { throw Status.badRequest("too many label requirements") }
-            found.append(try requirement())
+            guard requirements.count < Self.requirementsMax else { throw Status.badRequest("too many label requirements") }
+            requirements.append(try parseRequirement())
             switch advance() {
-            case .end: return found
+            case .end: return requirements
             case .symbol(","):
                 // A name must follow a comma.
-                guard case .end = next else { continue }
-                throw refusal("", "identifier after ','")
-            case let token: throw refusal(token.text, "',' or 'end of string'")
+                guard case .end = nextToken else { continue }
+                throw syntaxError("", "identifier after ','")
+            case let token: throw syntaxError(token.text, "',' or 'end of string'")
             }
         }
     }
 
-    private mutating func requirement() throws(StatusError) -> LabelSelector.Requirement {
-        let isNegated = next == .symbol("!")
-        if isNegated { at += 1 }
+    private mutating func parseRequirement() throws(StatusError) -> LabelSelector.Requirement {
+        let isNegated = nextToken == .symbol("!")
+        if isNegated { position += 1 }
         guard case .identifier(let key) = advance() else {
-            at -= 1
-            throw refusal(
-                next.text,
-                isNegated
-                    ? "identifier"
-                    : (next.text == "," || next == .end ? "!, identifier, or 'end of string'" : "identifier"))
+            position -= 1
+            let isEmptyRequirement = !isNegated && (nextToken.text == "," || nextToken == .end)
+            throw syntaxError(nextToken.text, isEmptyRequirement ? "!, identifier, or 'end of string'" : "identifier")
         }
         if isNegated { return .init(key: key, op: .notExists) }
-        if next == .end || next == .symbol(",") { return .init(key: key, op: .exists) }
-        return try comparison(key)
+        if nextToken == .end || nextToken == .symbol(",") { return .init(key: key, op: .exists) }
+        return try parseComparison(key)
     }
 
-    private mutating func comparison(_ key: String) throws(StatusError) -> LabelSelector.Requirement {
+    private mutating func parseComparison(_ key: String) throws(StatusError) -> LabelSelector.Requirement {
         let token = advance()
         switch token {
-        case .identifier("in"): return .init(key: key, op: .in, values: try set())
-        case .identifier("notin"): return .init(key: key, op: .notIn, values: try set())
-        case .symbol("="): return .init(key: key, op: .equals, values: [try exactValue()])
-        case .symbol("=="): return .init(key: key, op: .doubleEquals, values: [try exactValue()])
-        case .symbol("!="): return .init(key: key, op: .notEquals, values: [try exactValue()])
-        case .symbol(">"), .identifier("gt"): return .init(key: key, op: .greater, values: [try exactValue()])
-        case .symbol("<"), .identifier("lt"): return .init(key: key, op: .less, values: [try exactValue()])
-        default: throw refusal(token.text, "in, notin, =, ==, !=, gt, lt")
+        case .identifier("in"): return .init(key: key, op: .in, values: try parseValueSet())
+        case .identifier("notin"): return .init(key: key, op: .notIn, values: try parseValueSet())
+        case .symbol("="): return .init(key: key, op: .equals, values: [try parseValue()])
+        case .symbol("=="): return .init(key: key, op: .doubleEquals, values: [try parseValue()])
+        case .symbol("!="): return .init(key: key, op: .notEquals, values: [try parseValue()])
+        case .symbol(">"), .identifier("gt"): return .init(key: key, op: .greater, values: [try parseValue()])
+        case .symbol("<"), .identifier("lt"): return .init(key: key, op: .less, values: [try parseValue()])
+        default: throw syntaxError(token.text, "in, notin, =, ==, !=, gt, lt")
         }
     }
 
-    private mutating func exactValue() throws(StatusError) -> String {
-        if next == .end || next == .symbol(",") { return "" }
+    private mutating func parseValue() throws(StatusError) -> String {
+        if nextToken == .end || nextToken == .symbol(",") { return "" }
         let token = advance()
-        guard case .identifier(let value) = token else { throw refusal(token.text, "identifier") }
+        guard case .identifier(let value) = token else { throw syntaxError(token.text, "identifier") }
         return value
     }
 
     /// Parses the values in parentheses after `in` or `notin`. An omitted value counts as the empty string.
-    private mutating func set() throws(StatusError) -> [String] {
+    private mutating func parseValueSet() throws(StatusError) -> [String] {
         let open = advance()
-        guard open == .symbol("(") else { throw refusal(open.text, "'('") }
+        guard open == .symbol("(") else { throw syntaxError(open.text, "'('") }
         var values: [String] = []
         while true {
             switch advance() {
             case .identifier(let value):
                 values.append(value)
-                if next == .symbol(")") {
-                    at += 1
+                if nextToken == .symbol(")") {
+                    position += 1
                     return values
                 }
-                guard next == .symbol(",") else { throw refusal(next.text, "',' or ')'") }
-                at += 1
+                guard nextToken == .symbol(",") else { throw syntaxError(nextToken.text, "',' or ')'") }
+                position += 1
             case .symbol(")"): return values + [""]
             case .symbol(","): values.append("")
-            case let token: throw refusal(token.text, "',', ')' or identifier")
+            case let token: throw syntaxError(token.text, "',', ')' or identifier")
             }
         }
     }
 
-    private func refusal(_ found: String, _ expected: String) -> StatusError {
-        Status.badRequest("unable to parse requirement: found '\(found)', expected: \(expected)")
+    private func syntaxError(_ actual: String, _ expected: String) -> StatusError {
+        Status.badRequest("unable to parse requirement: found '\(actual)', expected: \(expected)")
     }
 }

@@ -150,9 +150,9 @@ extension Status {
 
     /// A rejection by admission or a policy: `pods "x" is forbidden: <why>`. An empty name is omitted.
     package static func forbidden(_ resource: GroupVersionResource, _ name: String, _ why: String) -> StatusError {
-        let named = name.isEmpty ? resource.groupResource : "\(resource.groupResource) \(Go.quote(name))"
+        let subject = name.isEmpty ? resource.groupResource : "\(resource.groupResource) \(Go.quote(name))"
         return failure(
-            "Forbidden", "\(named) is forbidden: \(why)",
+            "Forbidden", "\(subject) is forbidden: \(why)",
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 
@@ -280,7 +280,7 @@ extension Status {
 extension Status {
     /// The error for a body that is not a Kubernetes object. `why` is, for example, `couldn't get version/kind; …`.
     package static func unrecognized(wanted: String, _ why: String, body: [UInt8]) -> StatusError {
-        badRequest("the object provided is unrecognized (must be of type \(wanted)): \(why) (\(summary(body)))")
+        badRequest("the object provided is unrecognized (must be of type \(wanted)): \(why) (\(bodyExcerpt(body)))")
     }
 
     /// The error for a body that is not JSON.
@@ -289,21 +289,22 @@ extension Status {
     }
 
     /// The error for a JSON body that is not an object.
-    package static func notAnObject(wanted: String, _ tree: JSON, body: [UInt8]) -> StatusError {
-        let shape =
+    package static func notAnObject(wanted: String, _ json: JSON, body: [UInt8]) -> StatusError {
+        let goType =
             "struct { APIVersion string \"json:\\\"apiVersion,omitempty\\\"\"; Kind string "
             + "\"json:\\\"kind,omitempty\\\"\" }"
-        let error = "json: cannot unmarshal \(Go.jsonType(tree)) into Go value of type \(shape)"
+        let error = "json: cannot unmarshal \(Go.jsonType(json)) into Go value of type \(goType)"
         return unparsable(wanted: wanted, JSONError(message: error, offset: 0), body: body)
     }
 
     /// The first 30 bytes of a body for an error message: as text if it looks like JSON, otherwise in hexadecimal.
-    private static func summary(_ body: [UInt8]) -> String {
+    private static func bodyExcerpt(_ body: [UInt8]) -> String {
         if body.isEmpty { return "<empty>" }
-        let start = body.prefix(30)
+        let excerptBytes = 30
+        let start = body.prefix(excerptBytes)
         let text =
             body[0] == UInt8(ascii: "{")
             ? String(decoding: start, as: UTF8.self) : start.map { Go.hex(UInt32($0), 2) }.joined()
-        return body.count > 30 ? "\(text) ..." : text
+        return body.count > excerptBytes ? "\(text) ..." : text
     }
 }

@@ -34,7 +34,7 @@ package final class CustomKind: Sendable {
         package var definition: String
         /// The revision at which the definition was stored.
         package var revision: Int64
-        /// A value that changes whenever the definition's spec changes.
+        /// The definition's uid and generation: a cache key that changes whenever its spec changes.
         package var edition: String
         package var version: String
         package var storageVersion: String
@@ -69,21 +69,21 @@ package final class CustomKind: Sendable {
     }
 
     package let traits: Traits
-    private let shelf: SchemaShelf
-    private let load: @Sendable () -> JSON
+    private let schemaCache: SchemaCache
+    private let loadSchema: @Sendable () -> JSON
 
-    /// `load` reads the version's `openAPIV3Schema` from the stored definition.
-    package init(_ traits: Traits, shelf: SchemaShelf, load: @escaping @Sendable () -> JSON) {
+    /// `loadSchema` reads the version's `openAPIV3Schema` from the stored definition.
+    package init(_ traits: Traits, schemaCache: SchemaCache, load loadSchema: @escaping @Sendable () -> JSON) {
         self.traits = traits
-        self.shelf = shelf
-        self.load = load
+        self.schemaCache = schemaCache
+        self.loadSchema = loadSchema
     }
 
     /// The `openAPIV3Schema` as it is written in the CRD.
-    package var source: JSON { load() }
+    package var source: JSON { loadSchema() }
 
     package var schema: StructuralSchema {
-        shelf.schema("\(traits.definition) \(traits.edition) \(traits.version)") { load() }
+        schemaCache.schema("\(traits.definition) \(traits.edition) \(traits.version)") { loadSchema() }
     }
 
     /// Whether an object that was stored at this revision needs no pruning or defaulting when it is read. That holds if

@@ -4,7 +4,7 @@
 
 package final class StructuralSchema: Sendable {
     /// The rule for members that are not listed in `properties`.
-    package enum Extra: Sendable {
+    package enum AdditionalProperties: Sendable {
         case none
         /// `additionalProperties: true`
         case any
@@ -15,69 +15,69 @@ package final class StructuralSchema: Sendable {
     package let type: String
     package let properties: [String: StructuralSchema]
     /// The names of the properties, sorted.
-    package let names: [String]
+    package let propertyNames: [String]
     package let items: StructuralSchema?
-    package let extra: Extra
+    package let additionalProperties: AdditionalProperties
     package let defaultValue: JSON?
     package let isNullable: Bool
     /// Whether unknown fields are kept (`x-kubernetes-preserve-unknown-fields`).
-    package let isOpen: Bool
+    package let preservesUnknownFields: Bool
     /// Whether the value is a Kubernetes object itself (`x-kubernetes-embedded-resource`).
-    package let isEmbedded: Bool
+    package let isEmbeddedResource: Bool
     package let isIntOrString: Bool
     package let listType: ListType?
     package let isAtomicMap: Bool
-    let limits: ValueLimits?
+    let constraints: ValueConstraints?
     package let rules: (any ValueRules)?
     /// Whether this schema or one inside it has validation rules.
     package let hasRules: Bool
 
     /// Parses a schema. `isRoot` is true for the schema of a whole resource. A pattern that does not compile matches
     /// nothing.
-    package init(_ tree: JSON, _ language: any SchemaLanguage, isRoot: Bool = false) {
-        type = tree["type"]?.string ?? ""
+    package init(_ json: JSON, _ language: any SchemaLanguage, isRoot: Bool = false) {
+        type = json["type"]?.string ?? ""
         var properties: [String: StructuralSchema] = [:]
-        for member in tree["properties"]?.object ?? [:] {
+        for member in json["properties"]?.object ?? [:] {
             properties[member.key] = StructuralSchema(member.value, language)
         }
         self.properties = properties
-        names = properties.keys.sorted()
-        let items = Self.child(tree["items"], language)
+        propertyNames = properties.keys.sorted()
+        let items = Self.parseSubschema(json["items"], language)
         self.items = items
-        switch tree["additionalProperties"] {
-        case .bool(true): extra = .any
-        case .object(let object): extra = .schema(StructuralSchema(.object(object), language))
-        default: extra = .none
+        switch json["additionalProperties"] {
+        case .bool(true): additionalProperties = .any
+        case .object(let object): additionalProperties = .schema(StructuralSchema(.object(object), language))
+        default: additionalProperties = .none
         }
-        defaultValue = tree["default"].flatMap { $0.isNull ? nil : $0 }
-        isNullable = tree["nullable"] == true
-        isOpen = tree["x-kubernetes-preserve-unknown-fields"] == true
-        isEmbedded = tree["x-kubernetes-embedded-resource"] == true
-        isIntOrString = tree["x-kubernetes-int-or-string"] == true
-        switch tree["x-kubernetes-list-type"]?.string {
+        defaultValue = json["default"].flatMap { $0.isNull ? nil : $0 }
+        isNullable = json["nullable"] == true
+        preservesUnknownFields = json["x-kubernetes-preserve-unknown-fields"] == true
+        isEmbeddedResource = json["x-kubernetes-embedded-resource"] == true
+        isIntOrString = json["x-kubernetes-int-or-string"] == true
+        switch json["x-kubernetes-list-type"]?.string {
         case "set": listType = .set
         case "map":
-            listType = .map(keys: (tree["x-kubernetes-list-map-keys"]?.elements ?? []).compactMap(\.string))
+            listType = .map(keys: (json["x-kubernetes-list-map-keys"]?.elements ?? []).compactMap(\.string))
         default: listType = nil
         }
-        isAtomicMap = tree["x-kubernetes-map-type"] == "atomic"
-        limits = ValueLimits(tree, language)
-        let isRuled = !(tree["x-kubernetes-validations"]?.elements ?? []).isEmpty
-        rules = isRuled ? language.rules(of: tree, isRoot: isRoot) : nil
+        isAtomicMap = json["x-kubernetes-map-type"] == "atomic"
+        constraints = ValueConstraints(json, language)
+        let declaresRules = !(json["x-kubernetes-validations"]?.elements ?? []).isEmpty
+        rules = declaresRules ? language.rules(of: json, isRoot: isRoot) : nil
         var hasRules = rules != nil || items?.hasRules == true || properties.values.contains(where: \.hasRules)
-        if case .schema(let inner) = extra, inner.hasRules { hasRules = true }
+        if case .schema(let inner) = additionalProperties, inner.hasRules { hasRules = true }
         self.hasRules = hasRules
     }
 
-    private static func child(_ tree: JSON?, _ language: any SchemaLanguage) -> StructuralSchema? {
-        guard let tree, case .object = tree else { return nil }
-        return StructuralSchema(tree, language)
+    private static func parseSubschema(_ json: JSON?, _ language: any SchemaLanguage) -> StructuralSchema? {
+        guard let json, case .object = json else { return nil }
+        return StructuralSchema(json, language)
     }
 
     /// The schema of a member; nil if the member is unknown or can be anything.
     package func member(_ name: String) -> StructuralSchema? {
-        if let known = properties[name] { return known }
-        if case .schema(let inner) = extra { return inner }
+        if let property = properties[name] { return property }
+        if case .schema(let inner) = additionalProperties { return inner }
         return nil
     }
 
@@ -91,60 +91,60 @@ extension StructuralSchema: Hashable {
 }
 
 /// A schema's constraints on a value, other than its type.
-final class ValueLimits: Sendable {
+final class ValueConstraints: Sendable {
     let format: String
     let minimum: Double?
     let maximum: Double?
     let isMinimumExclusive: Bool
     let isMaximumExclusive: Bool
     let multipleOf: Double?
-    let lengthMin: Int64?
-    let lengthMax: Int64?
+    let minLength: Int64?
+    let maxLength: Int64?
     let pattern: String
     let regex: (any TextPattern)?
-    let itemsMin: Int64?
-    let itemsMax: Int64?
-    let propertiesMin: Int64?
-    let propertiesMax: Int64?
+    let minItems: Int64?
+    let maxItems: Int64?
+    let minProperties: Int64?
+    let maxProperties: Int64?
     let required: [String]
     /// The values of `enum`.
-    let choices: [JSON]
+    let enumValues: [JSON]
     let allOf: [StructuralSchema]
     let anyOf: [StructuralSchema]
     let oneOf: [StructuralSchema]
     let not: StructuralSchema?
 
-    private static let names: Set<String> = [
+    private static let keywords: Set<String> = [
         "format", "minimum", "maximum", "multipleOf", "minLength", "maxLength", "pattern", "minItems", "maxItems",
         "minProperties", "maxProperties", "required", "enum", "allOf", "anyOf", "oneOf", "not"
     ]
 
     /// Reads the constraints of a schema; nil if it has none.
-    init?(_ tree: JSON, _ language: any SchemaLanguage) {
-        guard tree.object?.contains(where: { Self.names.contains($0.key) }) == true else { return nil }
-        let wanted = tree["format"]?.string ?? ""
-        format = TextFormat.isKnown(wanted, type: tree["type"]?.string ?? "") ? wanted : ""
-        minimum = tree["minimum"]?.double
-        maximum = tree["maximum"]?.double
-        isMinimumExclusive = tree["exclusiveMinimum"] == true
-        isMaximumExclusive = tree["exclusiveMaximum"] == true
-        multipleOf = tree["multipleOf"]?.double
-        lengthMin = tree["minLength"]?.int
-        lengthMax = tree["maxLength"]?.int
-        pattern = tree["pattern"]?.string ?? ""
+    init?(_ json: JSON, _ language: any SchemaLanguage) {
+        guard json.object?.contains(where: { Self.keywords.contains($0.key) }) == true else { return nil }
+        let declaredFormat = json["format"]?.string ?? ""
+        format = TextFormat.isKnown(declaredFormat, type: json["type"]?.string ?? "") ? declaredFormat : ""
+        minimum = json["minimum"]?.double
+        maximum = json["maximum"]?.double
+        isMinimumExclusive = json["exclusiveMinimum"] == true
+        isMaximumExclusive = json["exclusiveMaximum"] == true
+        multipleOf = json["multipleOf"]?.double
+        minLength = json["minLength"]?.int
+        maxLength = json["maxLength"]?.int
+        pattern = json["pattern"]?.string ?? ""
         regex = pattern.isEmpty ? nil : language.pattern(pattern)
-        itemsMin = tree["minItems"]?.int
-        itemsMax = tree["maxItems"]?.int
-        propertiesMin = tree["minProperties"]?.int
-        propertiesMax = tree["maxProperties"]?.int
-        required = (tree["required"]?.elements ?? []).compactMap(\.string)
-        choices = tree["enum"]?.elements ?? []
-        func all(_ name: String) -> [StructuralSchema] {
-            (tree[name]?.elements ?? []).map { StructuralSchema($0, language) }
+        minItems = json["minItems"]?.int
+        maxItems = json["maxItems"]?.int
+        minProperties = json["minProperties"]?.int
+        maxProperties = json["maxProperties"]?.int
+        required = (json["required"]?.elements ?? []).compactMap(\.string)
+        enumValues = json["enum"]?.elements ?? []
+        func subschemas(_ name: String) -> [StructuralSchema] {
+            (json[name]?.elements ?? []).map { StructuralSchema($0, language) }
         }
-        allOf = all("allOf")
-        anyOf = all("anyOf")
-        oneOf = all("oneOf")
-        not = tree["not"].flatMap { $0.isNull ? nil : StructuralSchema($0, language) }
+        allOf = subschemas("allOf")
+        anyOf = subschemas("anyOf")
+        oneOf = subschemas("oneOf")
+        not = json["not"].flatMap { $0.isNull ? nil : StructuralSchema($0, language) }
     }
 }

@@ -2,18 +2,18 @@
 // The checks use no regular expressions and take linear time.
 
 package enum TextFormat {
-    private static let texts: Set<String> = [
+    private static let stringFormats: Set<String> = [
         "bsonobjectid", "uri", "email", "hostname", "ipv4", "ipv6", "cidr", "mac", "uuid", "uuid3", "uuid4", "uuid5",
         "isbn", "isbn10", "isbn13", "creditcard", "ssn", "hexcolor", "rgbcolor", "byte", "password", "date", "duration",
         "datetime", "k8sshortname", "k8slongname"
     ]
 
-    private static func plain(_ format: String) -> String { format.filter { $0 != "-" } }
+    private static func withoutHyphens(_ format: String) -> String { format.filter { $0 != "-" } }
 
     /// Whether a format has an effect on values of a type.
     package static func isKnown(_ format: String, type: String) -> Bool {
         switch type {
-        case "", "string": texts.contains(plain(format))
+        case "", "string": stringFormats.contains(withoutHyphens(format))
         case "integer": ["int32", "int64"].contains(format)
         case "number": ["float", "double"].contains(format)
         default: false
@@ -21,7 +21,7 @@ package enum TextFormat {
     }
 
     static func matches(_ text: String, _ format: String) -> Bool {
-        switch plain(format) {
+        switch withoutHyphens(format) {
         case "datetime": Timestamp.parts(text) != nil
         case "date": text.utf8.count == 10 && Timestamp.parts(text + "T00:00:00Z") != nil
         case "duration": isDuration(text)
@@ -29,7 +29,7 @@ package enum TextFormat {
         case "ipv6": text.utf8.contains(UInt8(ascii: ":")) && IPAddress(text) != nil
         case "cidr": isCIDR(text)
         case "byte": text.utf8.count % 4 == 0 && Base64.bytes(text) != nil
-        case "uuid", "uuid3", "uuid4", "uuid5": isUUID(text, version: plain(format).dropFirst(4).utf8.first)
+        case "uuid", "uuid3", "uuid4", "uuid5": isUUID(text, version: withoutHyphens(format).dropFirst(4).utf8.first)
         case "mac": isMAC(text)
         case "hostname": isHostname(text)
         case "email": isEmail(text)
@@ -38,9 +38,9 @@ package enum TextFormat {
         case "hexcolor": isHexColor(text)
         case "rgbcolor": isRGBColor(text)
         case "ssn": isSocialSecurityNumber(text)
-        case "isbn10": isISBN10(digits(text))
-        case "isbn13": isISBN13(digits(text))
-        case "isbn": isISBN10(digits(text)) || isISBN13(digits(text))
+        case "isbn10": isISBN10(withoutSeparators(text))
+        case "isbn13": isISBN13(withoutSeparators(text))
+        case "isbn": isISBN10(withoutSeparators(text)) || isISBN13(withoutSeparators(text))
         case "creditcard": isCreditCard(text)
         case "k8sshortname": Names.dnsLabel(text).isEmpty
         case "k8slongname": Names.dnsSubdomain(text).isEmpty
@@ -62,13 +62,13 @@ package enum TextFormat {
             }
             rest = rest.dropFirst(number.count).drop { $0 == UInt8(ascii: " ") }
             let unit = rest.prefix { !$0.isDigit && $0 != UInt8(ascii: ".") && $0 != UInt8(ascii: " ") }
-            guard units.contains(String(decoding: unit, as: UTF8.self)) else { return false }
+            guard durationUnits.contains(String(decoding: unit, as: UTF8.self)) else { return false }
             rest = rest.dropFirst(unit.count).drop { $0 == UInt8(ascii: " ") }
         }
         return true
     }
 
-    private static let units: Set<String> = [
+    private static let durationUnits: Set<String> = [
         "ns", "us", "µs", "μs", "ms", "s", "m", "h", "d", "w", "nano", "nanos", "nanosecond", "nanoseconds", "micro",
         "micros", "microsecond", "microseconds", "milli", "millis", "millisecond", "milliseconds", "sec", "secs",
         "second", "seconds", "min", "mins", "minute", "minutes", "hr", "hrs", "hour", "hours", "day", "days", "wk",
@@ -88,6 +88,7 @@ package enum TextFormat {
         for (index, count) in groups.enumerated() {
             let group = rest.prefix(count)
             guard group.count == count, group.allSatisfy(\.isHex) else { return false }
+            // The third group begins with the version, and the fourth with the variant, which version 3 does not check.
             if let version, index == 2, group.first != version { return false }
             if let version, version != UInt8(ascii: "3"), index == 3,
                 !"89abAB".utf8.contains(group.first ?? 0)
@@ -103,8 +104,9 @@ package enum TextFormat {
     private static func isMAC(_ text: String) -> Bool {
         let separator: Character = text.contains(".") ? "." : text.contains("-") ? "-" : ":"
         let parts = text.split(separator: separator, omittingEmptySubsequences: false)
-        let (digits, counts) = separator == "." ? (4, [3, 4, 10]) : (2, [6, 8, 20])
-        return counts.contains(parts.count)
+        // An address has 6, 8 or 20 bytes, in groups of two bytes with dots and of one byte otherwise.
+        let (digits, groupCounts) = separator == "." ? (4, [3, 4, 10]) : (2, [6, 8, 20])
+        return groupCounts.contains(parts.count)
             && parts.allSatisfy { $0.utf8.count == digits && $0.utf8.allSatisfy(\.isHex) }
     }
 
@@ -161,7 +163,7 @@ package enum TextFormat {
         return digits.utf8.count == 9 && digits.utf8.allSatisfy(\.isDigit) && text.utf8.count <= 11
     }
 
-    private static func digits(_ text: String) -> [UInt8] {
+    private static func withoutSeparators(_ text: String) -> [UInt8] {
         text.utf8.filter { $0 != UInt8(ascii: "-") && $0 != UInt8(ascii: " ") }
     }
 
@@ -169,16 +171,16 @@ package enum TextFormat {
         guard digits.count == 10, digits.dropLast().allSatisfy(\.isDigit) else { return false }
         var sum = 0
         for (index, digit) in digits.enumerated() {
-            let isTen = index == 9 && (digit == UInt8(ascii: "X") || digit == UInt8(ascii: "x"))
-            guard isTen || digit.isDigit else { return false }
-            sum += (index + 1) * (isTen ? 10 : Int(digit) - 48)
+            let isCheckDigitX = index == 9 && (digit == UInt8(ascii: "X") || digit == UInt8(ascii: "x"))
+            guard isCheckDigitX || digit.isDigit else { return false }
+            sum += (index + 1) * (isCheckDigitX ? 10 : digit.decimalValue)
         }
         return sum % 11 == 0
     }
 
     private static func isISBN13(_ digits: [UInt8]) -> Bool {
         guard digits.count == 13, digits.allSatisfy(\.isDigit) else { return false }
-        let sum = digits.enumerated().reduce(0) { $0 + (Int($1.element) - 48) * ($1.offset % 2 == 0 ? 1 : 3) }
+        let sum = digits.enumerated().reduce(0) { $0 + $1.element.decimalValue * ($1.offset % 2 == 0 ? 1 : 3) }
         return sum % 10 == 0
     }
 
@@ -188,7 +190,7 @@ package enum TextFormat {
         guard (13...19).contains(digits.count) else { return false }
         var sum = 0
         for (index, digit) in digits.reversed().enumerated() {
-            let doubled = (Int(digit) - 48) * (index % 2 == 1 ? 2 : 1)
+            let doubled = digit.decimalValue * (index % 2 == 1 ? 2 : 1)
             sum += doubled > 9 ? doubled - 9 : doubled
         }
         return sum % 10 == 0
@@ -196,5 +198,9 @@ package enum TextFormat {
 }
 
 extension UInt8 {
-    fileprivate var isHex: Bool { isDigit || (0x41...0x46).contains(self) || (0x61...0x66).contains(self) }
+    fileprivate var decimalValue: Int { Int(self) - Int(UInt8(ascii: "0")) }
+    fileprivate var isHex: Bool {
+        isDigit || (UInt8(ascii: "A")...UInt8(ascii: "F")).contains(self)
+            || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(self)
+    }
 }

@@ -11,17 +11,17 @@ package struct ValueCheck {
     /// The prefix of the paths of all causes. Messages do not contain it.
     private let base: String
     /// The path from the root to the current value.
-    private var place: [String] = []
+    private var pathSteps: [String] = []
     private var steps = 0
     /// The number of passed checks. If all alternatives of `anyOf` or `oneOf` fail, the errors of the one with the
     /// highest number are reported.
-    private var passed = 0
+    private var passedCheckCount = 0
 
     package init(base: String = "") { self.base = base }
 
     private init(inside other: ValueCheck) {
         base = other.base
-        place = other.place
+        pathSteps = other.pathSteps
         steps = other.steps
     }
 
@@ -29,34 +29,34 @@ package struct ValueCheck {
     package var isComplete: Bool { steps <= Self.stepsMax }
 
     /// The current path as messages show it: `spec.items[0].name`.
-    private var name: String {
+    private var pathText: String {
         var text = ""
-        for step in place { text += text.isEmpty || step.hasPrefix("[") ? step : ".\(step)" }
+        for step in pathSteps { text += text.isEmpty || step.hasPrefix("[") ? step : ".\(step)" }
         return text
     }
 
-    private func path(_ name: String) -> String {
-        if name.isEmpty { return base.isEmpty ? "<nil>" : base }
-        return base.isEmpty ? name : "\(base).\(name)"
+    private func fieldPath(_ path: String) -> String {
+        if path.isEmpty { return base.isEmpty ? "<nil>" : base }
+        return base.isEmpty ? path : "\(base).\(path)"
     }
 
-    private mutating func fail(_ reason: String, _ message: String, at name: String? = nil) {
-        causes.append(StatusCause(reason: "FieldValue\(reason)", message: message, field: path(name ?? self.name)))
+    private mutating func addCause(_ reason: String, _ message: String, at path: String? = nil) {
+        causes.append(StatusCause(reason: "FieldValue\(reason)", message: message, field: fieldPath(path ?? pathText)))
     }
 
-    private mutating func invalid(_ value: JSON, _ detail: String) {
-        fail("Invalid", "Invalid value: \(value.messageText): \(name) in body \(detail)")
+    private mutating func addInvalidValue(_ value: JSON, _ detail: String) {
+        addCause("Invalid", "Invalid value: \(value.messageText): \(pathText) in body \(detail)")
     }
 
     /// Reports a violation of `allOf`, `anyOf`, `oneOf` or `not`. Upstream gives these no field path.
-    private mutating func general(_ detail: String) {
-        fail("Invalid", "Invalid value: \"\": \(detail)", at: "")
+    private mutating func addCauseWithoutPath(_ detail: String) {
+        addCause("Invalid", "Invalid value: \"\": \(detail)", at: "")
     }
 
-    private mutating func wrongType(_ wanted: String, _ found: String) {
-        fail(
+    private mutating func addWrongType(_ expected: String, _ actual: String) {
+        addCause(
             "TypeInvalid",
-            "Invalid value: \(Go.quote(found)): \(name) in body must be of type \(wanted): \(Go.quote(found))")
+            "Invalid value: \(Go.quote(actual)): \(pathText) in body must be of type \(expected): \(Go.quote(actual))")
     }
 
     /// Checks a value. `old` is the matching value before an update, if there is one.
@@ -64,17 +64,17 @@ package struct ValueCheck {
         steps += 1
         guard isComplete, causes.count < Self.causesMax else { return }
         if let old, old == value { return }
-        let before = causes.count
+        let causeCountBefore = causes.count
         checkType(value, schema)
-        if causes.count == before { passed += 1 }
-        if let limits = schema.limits {
-            alternatives(value, limits)
-            if !value.isNull { scalar(value, schema, limits) }
-            choices(value, schema, limits)
+        if causes.count == causeCountBefore { passedCheckCount += 1 }
+        if let constraints = schema.constraints {
+            checkAlternatives(value, constraints)
+            if !value.isNull { checkScalar(value, schema, constraints) }
+            checkEnum(value, schema, constraints)
         }
         switch value {
-        case .array(let values): array(values, schema, old)
-        case .object(let object): self.object(object, schema, old)
+        case .array(let values): checkArray(values, schema, old)
+        case .object(let object): checkObject(object, schema, old)
         default: break
         }
     }
@@ -92,149 +92,151 @@ package struct ValueCheck {
     }
 
     private mutating func checkType(_ value: JSON, _ schema: StructuralSchema) {
-        let wanted = schema.isIntOrString ? "integer,string" : schema.type
-        if wanted.isEmpty { return }
-        let found = Self.typeName(value)
-        switch (wanted, value) {
-        case (_, .null): if !schema.isNullable { wrongType(wanted, found) }
+        let expected = schema.isIntOrString ? "integer,string" : schema.type
+        if expected.isEmpty { return }
+        let actual = Self.typeName(value)
+        switch (expected, value) {
+        case (_, .null): if !schema.isNullable { addWrongType(expected, actual) }
         case ("number", .int), ("integer,string", .int), ("integer,string", .string): break
         case ("integer", .double), ("integer,string", .double):
             if value.int == nil {
-                wrongType(wanted, found)
-                if wanted == "integer" { general(Self.outOfRange(schema.limits?.format ?? "", name)) }
+                addWrongType(expected, actual)
+                if expected == "integer" { addCauseWithoutPath(Self.outOfRangeMessage(schema.constraints?.format ?? "", pathText)) }
             }
-        default: if wanted != found { wrongType(wanted, found) }
+        default: if expected != actual { addWrongType(expected, actual) }
         }
     }
 
-    private static func outOfRange(_ format: String, _ name: String) -> String {
+    private static func outOfRangeMessage(_ format: String, _ pathText: String) -> String {
         format.isEmpty
-            ? "Checked value must be of type integer (default format) in \(name)"
-            : "Checked value must be of type integer with format \(format) in \(name)"
+            ? "Checked value must be of type integer (default format) in \(pathText)"
+            : "Checked value must be of type integer with format \(format) in \(pathText)"
     }
 }
 
 // Strings, numbers and enumerations.
 extension ValueCheck {
-    private mutating func scalar(_ value: JSON, _ schema: StructuralSchema, _ limits: ValueLimits) {
+    private mutating func checkScalar(_ value: JSON, _ schema: StructuralSchema, _ constraints: ValueConstraints) {
         switch value {
-        case .string(let text): self.text(text, limits)
+        case .string(let text): checkString(text, constraints)
         case .int(let number):
-            if schema.type == "integer", limits.format == "int32", Int32(exactly: number) == nil {
-                general(Self.outOfRange(limits.format, name))
+            if schema.type == "integer", constraints.format == "int32", Int32(exactly: number) == nil {
+                addCauseWithoutPath(Self.outOfRangeMessage(constraints.format, pathText))
             }
-            self.number(value, Double(number), limits)
-        case .double(let number): self.number(value, number, limits)
+            checkNumber(value, Double(number), constraints)
+        case .double(let number): checkNumber(value, number, constraints)
         default: break
         }
     }
 
-    private mutating func text(_ text: String, _ limits: ValueLimits) {
+    private mutating func checkString(_ text: String, _ constraints: ValueConstraints) {
+        // Long strings and long enumerations count as several steps.
         steps += text.utf8.count / 64
-        let length = limits.lengthMin == nil && limits.lengthMax == nil ? 0 : Int64(text.unicodeScalars.count)
-        if let most = limits.lengthMax, length > most {
-            fail("TooLong", "Too long: may not be more than \(most) bytes")
-        } else if let least = limits.lengthMin, length < least {
-            invalid(.string(text), "should be at least \(least) chars long")
-        } else if !limits.pattern.isEmpty, limits.regex?.matches(text) != true {
-            invalid(.string(text), "should match '\(limits.pattern)'")
+        let length = constraints.minLength == nil && constraints.maxLength == nil ? 0 : Int64(text.unicodeScalars.count)
+        if let upperLimit = constraints.maxLength, length > upperLimit {
+            addCause("TooLong", "Too long: may not be more than \(upperLimit) bytes")
+        } else if let lowerLimit = constraints.minLength, length < lowerLimit {
+            addInvalidValue(.string(text), "should be at least \(lowerLimit) chars long")
+        } else if !constraints.pattern.isEmpty, constraints.regex?.matches(text) != true {
+            addInvalidValue(.string(text), "should match '\(constraints.pattern)'")
         } else {
-            passed += 1
+            passedCheckCount += 1
         }
-        if !limits.format.isEmpty, !TextFormat.matches(text, limits.format) { wrongType(limits.format, text) }
+        if !constraints.format.isEmpty, !TextFormat.matches(text, constraints.format) { addWrongType(constraints.format, text) }
     }
 
-    private mutating func number(_ value: JSON, _ number: Double, _ limits: ValueLimits) {
-        let before = causes.count
-        if let factor = limits.multipleOf, factor > 0 {
+    private mutating func checkNumber(_ value: JSON, _ number: Double, _ constraints: ValueConstraints) {
+        let causeCountBefore = causes.count
+        if let factor = constraints.multipleOf, factor > 0 {
             let quotient = number / factor
             if abs(quotient - quotient.rounded()) > 1e-9 * max(1, abs(quotient)) {
-                invalid(value, "should be a multiple of \(Self.shown(factor))")
+                addInvalidValue(value, "should be a multiple of \(Self.formatted(factor))")
             }
         }
-        if let least = limits.minimum, limits.isMinimumExclusive ? number <= least : number < least {
-            invalid(
-                value, "should be greater than \(limits.isMinimumExclusive ? "" : "or equal to ")\(Self.shown(least))")
+        if let lowerLimit = constraints.minimum, constraints.isMinimumExclusive ? number <= lowerLimit : number < lowerLimit {
+            let orEqual = constraints.isMinimumExclusive ? "" : "or equal to "
+            addInvalidValue(value, "should be greater than \(orEqual)\(Self.formatted(lowerLimit))")
         }
-        if let most = limits.maximum, limits.isMaximumExclusive ? number >= most : number > most {
-            invalid(value, "should be less than \(limits.isMaximumExclusive ? "" : "or equal to ")\(Self.shown(most))")
+        if let upperLimit = constraints.maximum, constraints.isMaximumExclusive ? number >= upperLimit : number > upperLimit {
+            let orEqual = constraints.isMaximumExclusive ? "" : "or equal to "
+            addInvalidValue(value, "should be less than \(orEqual)\(Self.formatted(upperLimit))")
         }
-        if causes.count == before { passed += 1 }
+        if causes.count == causeCountBefore { passedCheckCount += 1 }
     }
 
-    private static func shown(_ number: Double) -> String {
+    private static func formatted(_ number: Double) -> String {
         Int64(exactly: number).map { String($0) } ?? "\(number)"
     }
 
-    private mutating func choices(_ value: JSON, _ schema: StructuralSchema, _ limits: ValueLimits) {
-        guard !limits.choices.isEmpty, !(value.isNull && schema.isNullable) else { return }
-        steps += limits.choices.count / 16
-        if limits.choices.contains(value) {
-            passed += 1
+    private mutating func checkEnum(_ value: JSON, _ schema: StructuralSchema, _ constraints: ValueConstraints) {
+        guard !constraints.enumValues.isEmpty, !(value.isNull && schema.isNullable) else { return }
+        steps += constraints.enumValues.count / 16
+        if constraints.enumValues.contains(value) {
+            passedCheckCount += 1
             return
         }
-        let supported = limits.choices.map { Go.quote($0.string ?? $0.text) }.joined(separator: ", ")
-        fail("NotSupported", "Unsupported value: \(value.messageText): supported values: \(supported)")
+        let supported = constraints.enumValues.map { Go.quote($0.string ?? $0.text) }.joined(separator: ", ")
+        addCause("NotSupported", "Unsupported value: \(value.messageText): supported values: \(supported)")
     }
 }
 
 // Lists and objects.
 extension ValueCheck {
-    private mutating func array(_ values: [JSON], _ schema: StructuralSchema, _ old: JSON?) {
+    private mutating func checkArray(_ values: [JSON], _ schema: StructuralSchema, _ old: JSON?) {
         if let items = schema.items {
-            let earlier = Self.byKeys(old, schema)
+            let oldValues = Self.elementsByKey(old, schema)
             for (index, item) in values.enumerated() {
-                place.append("[\(index)]")
-                check(item, items, old: earlier?[Self.key(item, schema)])
-                place.removeLast()
+                pathSteps.append("[\(index)]")
+                check(item, items, old: oldValues?[Self.listMapKey(item, schema)])
+                pathSteps.removeLast()
                 if !isComplete || causes.count >= Self.causesMax { return }
             }
         }
         let count = Int64(values.count)
-        if let least = schema.limits?.itemsMin, count < least {
-            invalid(.int(count), "should have at least \(least) items")
+        if let lowerLimit = schema.constraints?.minItems, count < lowerLimit {
+            addInvalidValue(.int(count), "should have at least \(lowerLimit) items")
         }
-        if let most = schema.limits?.itemsMax, count > most {
-            fail("TooMany", "Too many: \(count): must have at most \(most) items")
+        if let upperLimit = schema.constraints?.maxItems, count > upperLimit {
+            addCause("TooMany", "Too many: \(count): must have at most \(upperLimit) items")
         }
     }
 
     /// The elements of a keyed list by their keys, to match old and new ones.
-    private static func byKeys(_ old: JSON?, _ schema: StructuralSchema) -> [JSON: JSON]? {
+    private static func elementsByKey(_ old: JSON?, _ schema: StructuralSchema) -> [JSON: JSON]? {
         guard case .map = schema.listType, let values = old?.array else { return nil }
-        return Dictionary(values.map { (key($0, schema), $0) }, uniquingKeysWith: { first, _ in first })
+        return Dictionary(values.map { (listMapKey($0, schema), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
     /// The key fields of an element of a keyed list, as an object; null for other lists.
-    static func key(_ item: JSON, _ schema: StructuralSchema) -> JSON {
+    static func listMapKey(_ item: JSON, _ schema: StructuralSchema) -> JSON {
         guard case .map(let keys) = schema.listType else { return .null }
         return .object(
             JSONObject(uniqueMembers: keys.compactMap { key in item[key].map { .init(key: key, value: $0) } }))
     }
 
-    private mutating func object(_ object: JSONObject, _ schema: StructuralSchema, _ old: JSON?) {
+    private mutating func checkObject(_ object: JSONObject, _ schema: StructuralSchema, _ old: JSON?) {
         let count = Int64(object.count)
-        if let least = schema.limits?.propertiesMin, count < least {
-            invalid(.int(count), "should have at least \(least) properties")
+        if let lowerLimit = schema.constraints?.minProperties, count < lowerLimit {
+            addInvalidValue(.int(count), "should have at least \(lowerLimit) properties")
         }
-        if let most = schema.limits?.propertiesMax, count > most {
-            fail("TooMany", "Too many: \(count): must have at most \(most) items")
+        if let upperLimit = schema.constraints?.maxProperties, count > upperLimit {
+            addCause("TooMany", "Too many: \(count): must have at most \(upperLimit) items")
         }
-        let earlier = MemberIndex(old?.object)
+        let oldValues = MemberIndex(old?.object)
         for member in object.members.sorted(by: { $0.key < $1.key }) {
             guard let inner = schema.member(member.key) else { continue }
-            place.append(member.key)
-            check(member.value, inner, old: earlier[member.key])
-            place.removeLast()
+            pathSteps.append(member.key)
+            check(member.value, inner, old: oldValues[member.key])
+            pathSteps.removeLast()
             if !isComplete || causes.count >= Self.causesMax { return }
         }
-        let required = schema.limits?.required ?? []
+        let required = schema.constraints?.required ?? []
         if required.isEmpty { return }
         let present = Set(object.keys)
-        for name in required where !present.contains(name) {
-            place.append(name)
-            fail("Required", "Required value")
-            place.removeLast()
+        for key in required where !present.contains(key) {
+            pathSteps.append(key)
+            addCause("Required", "Required value")
+            pathSteps.removeLast()
         }
     }
 }
@@ -248,61 +250,61 @@ struct MemberIndex {
             (object?.members ?? []).map { ($0.key, $0.value) }, uniquingKeysWith: { first, _ in first })
     }
 
-    subscript(name: String) -> JSON? { members[name] }
+    subscript(key: String) -> JSON? { members[key] }
 }
 
 // allOf, anyOf, oneOf, not.
 extension ValueCheck {
     /// Checks a value against one alternative, with a separate list of causes and the shared step count.
-    private mutating func attempt(_ value: JSON, _ schema: StructuralSchema) -> ValueCheck {
+    private mutating func checkSeparately(_ value: JSON, _ schema: StructuralSchema) -> ValueCheck {
         var inner = ValueCheck(inside: self)
         inner.check(value, schema)
         steps = inner.steps
         return inner
     }
 
-    private mutating func alternatives(_ value: JSON, _ limits: ValueLimits) {
-        if !limits.anyOf.isEmpty { oneAtLeast(value, limits.anyOf) }
-        if !limits.oneOf.isEmpty { exactlyOne(value, limits.oneOf) }
-        if !limits.allOf.isEmpty {
-            let all = limits.allOf.map { attempt(value, $0) }
-            let failed = all.filter { !$0.causes.isEmpty }
-            for one in failed { causes += one.causes }
+    private mutating func checkAlternatives(_ value: JSON, _ constraints: ValueConstraints) {
+        if !constraints.anyOf.isEmpty { checkAnyOf(value, constraints.anyOf) }
+        if !constraints.oneOf.isEmpty { checkOneOf(value, constraints.oneOf) }
+        if !constraints.allOf.isEmpty {
+            let outcomes = constraints.allOf.map { checkSeparately(value, $0) }
+            let failed = outcomes.filter { !$0.causes.isEmpty }
+            for outcome in failed { causes += outcome.causes }
             if !failed.isEmpty {
-                let tail = failed.count == all.count ? ". None validated" : ""
-                general("\(Go.quote(name)) must validate all the schemas (allOf)\(tail)")
+                let tail = failed.count == outcomes.count ? ". None validated" : ""
+                addCauseWithoutPath("\(Go.quote(pathText)) must validate all the schemas (allOf)\(tail)")
             }
         }
-        if let not = limits.not, attempt(value, not).causes.isEmpty {
-            general("\(Go.quote(name)) must not validate the schema (not)")
+        if let not = constraints.not, checkSeparately(value, not).causes.isEmpty {
+            addCauseWithoutPath("\(Go.quote(pathText)) must not validate the schema (not)")
         }
     }
 
     /// Reports the errors of the alternative that passed the most checks.
     private mutating func add(bestOf failed: [ValueCheck]) {
         var best: ValueCheck?
-        for one in failed where best.map({ one.passed > $0.passed }) ?? true { best = one }
+        for outcome in failed where best.map({ outcome.passedCheckCount > $0.passedCheckCount }) ?? true { best = outcome }
         causes += best?.causes ?? []
     }
 
-    private mutating func oneAtLeast(_ value: JSON, _ schemas: [StructuralSchema]) {
+    private mutating func checkAnyOf(_ value: JSON, _ schemas: [StructuralSchema]) {
         var failed: [ValueCheck] = []
         for schema in schemas {
-            let one = attempt(value, schema)
-            if one.causes.isEmpty { return }
-            failed.append(one)
+            let outcome = checkSeparately(value, schema)
+            if outcome.causes.isEmpty { return }
+            failed.append(outcome)
         }
-        general("\(Go.quote(name)) must validate at least one schema (anyOf)")
+        addCauseWithoutPath("\(Go.quote(pathText)) must validate at least one schema (anyOf)")
         add(bestOf: failed)
     }
 
-    private mutating func exactlyOne(_ value: JSON, _ schemas: [StructuralSchema]) {
-        let all = schemas.map { attempt(value, $0) }
-        let failed = all.filter { !$0.causes.isEmpty }
-        let count = all.count - failed.count
+    private mutating func checkOneOf(_ value: JSON, _ schemas: [StructuralSchema]) {
+        let outcomes = schemas.map { checkSeparately(value, $0) }
+        let failed = outcomes.filter { !$0.causes.isEmpty }
+        let count = outcomes.count - failed.count
         if count == 1 { return }
-        let found = count == 0 ? "Found none valid" : "Found \(count) valid alternatives"
-        general("\(Go.quote(name)) must validate one and only one schema (oneOf). \(found)")
+        let summary = count == 0 ? "Found none valid" : "Found \(count) valid alternatives"
+        addCauseWithoutPath("\(Go.quote(pathText)) must validate one and only one schema (oneOf). \(summary)")
         if count == 0 { add(bestOf: failed) }
     }
 }

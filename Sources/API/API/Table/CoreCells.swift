@@ -1,41 +1,43 @@
 // Table rows of the core kinds: nodes, services, configuration, events.
+// `CellContext` (Table.swift) supplies the `object` and helpers such as `name`, `age` and `text`.
 
 extension CellContext {
-    func core(_ kind: String) -> [JSON]? {
+    /// The cells in the order of the kind's columns in resources.tern; nil if the kind is not handled in this file.
+    func coreCells(_ kind: String) -> [JSON]? {
         switch kind {
-        case "Node": node
+        case "Node": nodeCells
         case "Namespace": [name, text("status", "phase"), age]
-        case "Service": service
-        case "Endpoints": [name, .string(endpoints), age]
-        case "EndpointSlice": endpointSlice
+        case "Service": serviceCells
+        case "Endpoints": [name, .string(endpointsText), age]
+        case "EndpointSlice": endpointSliceCells
         case "ConfigMap": [name, .int(Int64(count("data") + count("binaryData"))), age]
         case "Secret": [name, text("type"), .int(Int64(count("data"))), age]
         case "ServiceAccount": [name, age]
-        case "Event": event
-        case "ComponentStatus": component
+        case "Event": eventCells
+        case "ComponentStatus": componentStatusCells
         case "Lease": [name, text("spec", "holderIdentity"), age]
         default: nil
         }
     }
 
-    private var component: [JSON] {
+    private var componentStatusCells: [JSON] {
         let condition = object["conditions"]?.elements.first { $0["type"] == "Healthy" }
         let states = ["True": "Healthy", "False": "Unhealthy"]
         let state = condition?["status"]?.string.flatMap { states[$0] } ?? "Unknown"
         return [name, .string(state), condition?["message"] ?? "", condition?["error"] ?? ""]
     }
 
-    private var node: [JSON] {
+    private var nodeCells: [JSON] {
         let info = object["status", "nodeInfo"]
-        let wide = ["osImage", "kernelVersion", "containerRuntimeVersion"].map { key -> JSON in
+        let nodeInfoCells = ["osImage", "kernelVersion", "containerRuntimeVersion"].map { key -> JSON in
             let text = info?[key]?.string ?? ""
             return .string(text.isEmpty ? "<unknown>" : text)
         }
         let addresses = object["status", "addresses"]?.elements ?? []
-        let shown = ["InternalIP", "ExternalIP"].map { type -> JSON in
+        let addressCells = ["InternalIP", "ExternalIP"].map { type -> JSON in
             addresses.first { $0["type"]?.string == type }?["address"] ?? "<none>"
         }
-        return [name, .string(nodeStatus), .string(nodeRoles), age, info?["kubeletVersion"] ?? ""] + shown + wide
+        return [name, .string(nodeStatus), .string(nodeRoles), age, info?["kubeletVersion"] ?? ""] + addressCells + nodeInfoCells
     }
 
     private var nodeStatus: String {
@@ -55,7 +57,7 @@ extension CellContext {
         return roles.isEmpty ? "<none>" : roles.sorted().joined(separator: ",")
     }
 
-    private var service: [JSON] {
+    private var serviceCells: [JSON] {
         let ips = object["spec", "clusterIPs"]?.elements.compactMap(\.string) ?? []
         let ip = ips.first ?? object["spec", "clusterIP"]?.string ?? ""
         return [
@@ -79,14 +81,14 @@ extension CellContext {
 
     private var servicePorts: String {
         let ports = (object["spec", "ports"]?.elements ?? []).map { port -> String in
-            let node = port["nodePort"]?.int ?? 0
-            let number = "\(port["port"]?.int ?? 0)" + (node > 0 ? ":\(node)" : "")
+            let nodePort = port["nodePort"]?.int ?? 0
+            let number = "\(port["port"]?.int ?? 0)" + (nodePort > 0 ? ":\(nodePort)" : "")
             return "\(number)/\(port["protocol"]?.string ?? "TCP")"
         }
         return ports.isEmpty ? "<none>" : ports.joined(separator: ",")
     }
 
-    private var endpoints: String {
+    private var endpointsText: String {
         var texts: [String] = []
         for subset in object["subsets"]?.elements ?? [] {
             let addresses = subset["addresses"]?.elements.compactMap { $0["ip"]?.string } ?? []
@@ -100,7 +102,7 @@ extension CellContext {
         return texts.isEmpty ? "<none>" : Self.shortened(texts)
     }
 
-    private var endpointSlice: [JSON] {
+    private var endpointSliceCells: [JSON] {
         let ports = (object["ports"]?.elements ?? []).map { port in port["port"]?.int.map(String.init) ?? "*" }
         let addresses = (object["endpoints"]?.elements ?? []).flatMap {
             $0["addresses"]?.elements.compactMap(\.string) ?? []
@@ -111,7 +113,7 @@ extension CellContext {
         ]
     }
 
-    private var event: [JSON] {
+    private var eventCells: [JSON] {
         let subject = object["involvedObject"] ?? object["regarding"]
         let eventTime = object["eventTime"]?.string
         let first = (object["firstTimestamp"] ?? object["deprecatedFirstTimestamp"])?.string ?? eventTime
@@ -120,9 +122,9 @@ extension CellContext {
             ?? (object["lastTimestamp"] ?? object["deprecatedLastTimestamp"])?.string ?? eventTime
         let count = object["series", "count"]?.int ?? (object["count"] ?? object["deprecatedCount"])?.int ?? 0
         let message = (object["message"] ?? object["note"])?.string ?? ""
-        let named = "\((subject?["kind"]?.string ?? "").lowercased())/\(subject?["name"]?.string ?? "")"
+        let objectName = "\((subject?["kind"]?.string ?? "").lowercased())/\(subject?["name"]?.string ?? "")"
         return [
-            .string(Timestamp.age(last, now: now)), text("type"), text("reason"), .string(named),
+            .string(Timestamp.age(last, now: now)), text("type"), text("reason"), .string(objectName),
             subject?["fieldPath"] ?? "",
             .string(eventSource), .string(Self.trimmed(message)), .string(Timestamp.age(first, now: now)),
             .int(max(1, count)), name

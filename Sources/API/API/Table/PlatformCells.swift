@@ -1,67 +1,69 @@
 // Table rows of the kinds for storage, networking, limits, flow control and devices.
+// `CellContext` (Table.swift) supplies the `object` and helpers such as `name`, `age` and `text`.
 
 extension CellContext {
-    func platform(_ kind: String) -> [JSON]? { storage(kind) ?? network(kind) ?? rest(kind) }
+    /// The cells in the order of the kind's columns in resources.tern; nil if the kind is not handled in this file.
+    func platformCells(_ kind: String) -> [JSON]? { storageCells(kind) ?? networkCells(kind) ?? otherCells(kind) }
 
-    private func storage(_ kind: String) -> [JSON]? {
+    private func storageCells(_ kind: String) -> [JSON]? {
         switch kind {
-        case "PersistentVolume": persistentVolume
-        case "PersistentVolumeClaim": claim
+        case "PersistentVolume": persistentVolumeCells
+        case "PersistentVolumeClaim": claimCells
         case "VolumeAttributesClass": [name, text("driverName"), age]
         case "VolumeAttachment":
             [
                 name, text("spec", "attacher"), text("spec", "source", "persistentVolumeName"),
                 text("spec", "nodeName"), flag("status", "attached"), age
             ]
-        case "CSIDriver": driver
+        case "CSIDriver": csiDriverCells
         case "CSINode": [name, .int(Int64(count("spec", "drivers"))), age]
         case "CSIStorageCapacity": [name, text("storageClassName"), text("capacity", or: "<unset>")]
         default: nil
         }
     }
 
-    private func flag(_ path: String..., or fallback: Bool = false) -> JSON {
-        .bool(object.value(at: path)?.bool ?? fallback)
+    private func flag(_ path: String..., or defaultValue: Bool = false) -> JSON {
+        .bool(object.value(at: path)?.bool ?? defaultValue)
     }
 
     private var phase: JSON { object.isBeingDeleted ? "Terminating" : text("status", "phase") }
 
-    private static let modes = [
+    private static let accessModeAbbreviations: [(name: String, abbreviation: String)] = [
         ("ReadWriteOnce", "RWO"), ("ReadOnlyMany", "ROX"), ("ReadWriteMany", "RWX"), ("ReadWriteOncePod", "RWOP")
     ]
 
-    private static func modes(_ list: JSON?) -> JSON {
-        let given = list?.elements ?? []
-        return joined(modes.filter { given.contains(.string($0.0)) }.map(\.1), or: "")
+    private static func accessModesCell(_ list: JSON?) -> JSON {
+        let accessModes = list?.elements ?? []
+        return joined(accessModeAbbreviations.filter { accessModes.contains(.string($0.name)) }.map { $0.abbreviation }, or: "")
     }
 
-    private var className: JSON {
+    private var storageClassName: JSON {
         let annotation = object.annotations["volume.beta.kubernetes.io/storage-class"]
         return annotation.map { .string($0) } ?? text("spec", "storageClassName")
     }
 
-    private var persistentVolume: [JSON] {
-        let claim = object["spec", "claimRef"]
-        let owner = claim.map { "\($0["namespace"]?.string ?? "")/\($0["name"]?.string ?? "")" } ?? ""
+    private var persistentVolumeCells: [JSON] {
+        let claimRef = object["spec", "claimRef"]
+        let claimName = claimRef.map { "\($0["namespace"]?.string ?? "")/\($0["name"]?.string ?? "")" } ?? ""
         return [
-            name, text("spec", "capacity", "storage", or: "0"), Self.modes(object["spec", "accessModes"]),
-            text("spec", "persistentVolumeReclaimPolicy"), phase, .string(owner), className,
+            name, text("spec", "capacity", "storage", or: "0"), Self.accessModesCell(object["spec", "accessModes"]),
+            text("spec", "persistentVolumeReclaimPolicy"), phase, .string(claimName), storageClassName,
             text("spec", "volumeAttributesClassName", or: "<unset>"), text("status", "reason"), age,
             text("spec", "volumeMode", or: "<unset>")
         ]
     }
 
-    private var claim: [JSON] {
+    private var claimCells: [JSON] {
         let isBound = object["spec", "volumeName"]?.string?.isEmpty == false
         return [
             name, phase, text("spec", "volumeName"),
             isBound ? text("status", "capacity", "storage", or: "0") : "",
-            isBound ? Self.modes(object["status", "accessModes"]) : "", className,
+            isBound ? Self.accessModesCell(object["status", "accessModes"]) : "", storageClassName,
             text("spec", "volumeAttributesClassName", or: "<unset>"), age, text("spec", "volumeMode", or: "<unset>")
         ]
     }
 
-    private var driver: [JSON] {
+    private var csiDriverCells: [JSON] {
         let audiences = object["spec", "tokenRequests"]?.elements.map { $0["audience"]?.string ?? "" }
         return [
             name, flag("spec", "attachRequired", or: true), flag("spec", "podInfoOnMount"),
@@ -74,14 +76,14 @@ extension CellContext {
 
 // Networks.
 extension CellContext {
-    private func network(_ kind: String) -> [JSON]? {
+    private func networkCells(_ kind: String) -> [JSON]? {
         switch kind {
         case "Ingress":
             [
                 name, text("spec", "ingressClassName", or: "<none>"), .string(hosts), .string(ingressAddresses),
                 count("spec", "tls") > 0 ? "80, 443" : "80", age
             ]
-        case "IngressClass": ingressClass
+        case "IngressClass": ingressClassCells
         case "NetworkPolicy": [name, Self.selector(object["spec", "podSelector"] ?? [:]), age]
         case "ServiceCIDR":
             [name, Self.joined(object["spec", "cidrs"]?.elements.compactMap(\.string) ?? [], or: ""), age]
@@ -92,10 +94,10 @@ extension CellContext {
 
     private var hosts: String {
         let rules = object["spec", "rules"]?.elements ?? []
-        let named = rules.compactMap { $0["host"]?.string }.filter { !$0.isEmpty }
-        if named.isEmpty { return "*" }
-        let shown = named.prefix(3).joined(separator: ",")
-        return rules.count > 3 && named.count >= 3 ? "\(shown) + \(rules.count - 3) more..." : shown
+        let hostNames = rules.compactMap { $0["host"]?.string }.filter { !$0.isEmpty }
+        if hostNames.isEmpty { return "*" }
+        let listed = hostNames.prefix(3).joined(separator: ",")
+        return rules.count > 3 && hostNames.count >= 3 ? "\(listed) + \(rules.count - 3) more..." : listed
     }
 
     private var ingressAddresses: String {
@@ -103,12 +105,12 @@ extension CellContext {
         return Set(entries.compactMap { $0["ip"]?.string ?? $0["hostname"]?.string }).sorted().joined(separator: ",")
     }
 
-    private var ingressClass: [JSON] {
+    private var ingressClassCells: [JSON] {
         let isDefault = object.annotations["ingressclass.kubernetes.io/is-default-class"] == "true"
         var parameters = "<none>"
-        if let given = object["spec", "parameters"] {
-            let group = given["apiGroup"]?.string.map { ".\($0)" } ?? ""
-            parameters = "\(given["kind"]?.string ?? "")\(group)/\(given["name"]?.string ?? "")"
+        if let reference = object["spec", "parameters"] {
+            let group = reference["apiGroup"]?.string.map { ".\($0)" } ?? ""
+            parameters = "\(reference["kind"]?.string ?? "")\(group)/\(reference["name"]?.string ?? "")"
         }
         return [
             .string(object.name + (isDefault ? " (default)" : "")), text("spec", "controller"), .string(parameters), age
@@ -127,13 +129,13 @@ extension CellContext {
 
 // Limits, flow control, devices.
 extension CellContext {
-    private func rest(_ kind: String) -> [JSON]? {
+    private func otherCells(_ kind: String) -> [JSON]? {
         switch kind {
         case "ResourceQuota":
             [name, .string(quota { !$0.hasPrefix("limits.") }), .string(quota { $0.hasPrefix("limits.") }), age]
         case "RuntimeClass": [name, text("handler"), age]
-        case "FlowSchema": flowSchema
-        case "PriorityLevelConfiguration": priorityLevel
+        case "FlowSchema": flowSchemaCells
+        case "PriorityLevelConfiguration": priorityLevelCells
         case "DeviceClass", "ResourceClaimTemplate": [name, age]
         case "ResourceClaim": [name, .string(claimState), age]
         case "ResourceSlice":
@@ -142,14 +144,14 @@ extension CellContext {
         }
     }
 
-    private func quota(_ isShown: (String) -> Bool) -> String {
+    private func quotaUsageText(_ isShown: (String) -> Bool) -> String {
         let hard = (object["status", "hard"]?.object?.members ?? []).filter { isShown($0.key) }
         return hard.sorted { $0.key < $1.key }.map { member in
             "\(member.key): \(object["status", "used", member.key]?.string ?? "0")/\(member.value.string ?? "0")"
         }.joined(separator: ", ")
     }
 
-    private var flowSchema: [JSON] {
+    private var flowSchemaCells: [JSON] {
         let dangling = (object["status", "conditions"]?.elements ?? []).first { $0["type"] == "Dangling" }
         return [
             name, text("spec", "priorityLevelConfiguration", "name"), number("spec", "matchingPrecedence"),
@@ -157,7 +159,7 @@ extension CellContext {
         ]
     }
 
-    private var priorityLevel: [JSON] {
+    private var priorityLevelCells: [JSON] {
         let limited = object["spec", "limited"]
         let queuing = limited?["limitResponse", "queuing"]
         return [

@@ -1,8 +1,9 @@
 // The row of a Pod. Its status column condenses phase, conditions and the states of all containers, as upstream's
 // printer does.
+// `CellContext` (Table.swift) supplies the `object` and helpers such as `name`, `age` and `text`.
 
 extension CellContext {
-    func pod() -> TableRow {
+    func podRow() -> TableRow {
         let status = PodStatusCell(object, now: now)
         let ips = (object["status", "podIPs"]?.elements ?? []).compactMap { $0["ip"]?.string }
         let ip = ips.first ?? object["status", "podIP"]?.string ?? ""
@@ -12,20 +13,20 @@ extension CellContext {
             text("status", "nominatedNodeName", or: "<none>"),
             readinessGates
         ]
-        return TableRow(cells: cells, conditions: completion)
+        return TableRow(cells: cells, conditions: completionConditions)
     }
 
     private var readinessGates: JSON {
         let gates = object["spec", "readinessGates"]?.elements ?? []
         guard !gates.isEmpty else { return "<none>" }
         let conditions = object["status", "conditions"]?.elements ?? []
-        let met = gates.filter { gate in
+        let passedGates = gates.filter { gate in
             conditions.contains { $0["type"] == gate["conditionType"] && $0["status"] == "True" }
         }
-        return .string("\(met.count)/\(gates.count)")
+        return .string("\(passedGates.count)/\(gates.count)")
     }
 
-    private var completion: [JSON] {
+    private var completionConditions: [JSON] {
         switch object["status", "phase"]?.string {
         case "Succeeded":
             [
@@ -62,13 +63,13 @@ struct PodStatusCell {
                 $0["name"]?.string
             })
         total = (pod["spec", "containers"]?.elements.count ?? 0) + sidecars.count
-        // Once initialization is over, only the restarts of sidecars still count. `sidecarPart` collects those.
-        var sidecarPart = self
-        let isInitializing = readInit(pod, sidecars, &sidecarPart)
+        // Once initialization is over, only the restarts of sidecars still count. `sidecarRestarts` collects those.
+        var sidecarRestarts = self
+        let isInitializing = readInitContainers(pod, sidecars, &sidecarRestarts)
         let isInitialized = conditions.contains { $0["type"] == "Initialized" && $0["status"] == "True" }
         if !isInitializing || isInitialized {
-            restarts = sidecarPart.restarts
-            lastRestart = sidecarPart.lastRestart
+            restarts = sidecarRestarts.restarts
+            lastRestart = sidecarRestarts.lastRestart
             readContainers(pod, conditions)
         }
         readDeletion(pod)
@@ -79,7 +80,7 @@ struct PodStatusCell {
         return "\(restarts) (\(Timestamp.humanDuration(now - lastRestart)) ago)"
     }
 
-    private mutating func count(_ container: JSON) {
+    private mutating func addRestarts(_ container: JSON) {
         restarts &+= container["restartCount"]?.int ?? 0
         guard let finished = container["lastState", "terminated", "finishedAt"]?.string,
             let time = Timestamp.parse(finished)
@@ -88,11 +89,11 @@ struct PodStatusCell {
     }
 
     /// Reads the statuses of the init containers. Returns true while one of them keeps the others from starting.
-    private mutating func readInit(_ pod: JSON, _ sidecars: Set<String>, _ sidecarPart: inout PodStatusCell) -> Bool {
+    private mutating func readInitContainers(_ pod: JSON, _ sidecars: Set<String>, _ sidecarRestarts: inout PodStatusCell) -> Bool {
         for (index, container) in (pod["status", "initContainerStatuses"]?.elements ?? []).enumerated() {
-            count(container)
+            addRestarts(container)
             let isSidecar = sidecars.contains(container["name"]?.string ?? "")
-            if isSidecar { sidecarPart.count(container) }
+            if isSidecar { sidecarRestarts.addRestarts(container) }
             if container["state", "terminated", "exitCode"]?.int == 0 { continue }
             if isSidecar, container["started"]?.bool == true {
                 if container["ready"]?.bool == true { ready += 1 }
@@ -122,7 +123,7 @@ struct PodStatusCell {
     private mutating func readContainers(_ pod: JSON, _ conditions: [JSON]) {
         var hasRunning = false
         for container in (pod["status", "containerStatuses"]?.elements ?? []).reversed() {
-            count(container)
+            addRestarts(container)
             if let reason = container["state", "waiting", "reason"]?.string, !reason.isEmpty {
                 text = reason
             } else if let terminated = container["state", "terminated"] {

@@ -32,12 +32,12 @@ extension SchemaTable {
             return TableRow(cells: [row.name, object["metadata", "creationTimestamp"] ?? .null])
         }
         if let custom = resource.custom { return TableRow(cells: custom.cells(row, resource.columns)) }
-        if resource.kind.kind == "Pod" && resource.kind.group.isEmpty { return row.pod() }
+        if resource.kind.kind == "Pod" && resource.kind.group.isEmpty { return row.podRow() }
         let cells =
-            row.workload(resource.kind.kind) ?? row.core(resource.kind.kind) ?? row.access(resource.kind.kind)
-            ?? row.platform(resource.kind.kind) ?? row.admission(resource.kind.kind)
+            row.workloadCells(resource.kind.kind) ?? row.coreCells(resource.kind.kind) ?? row.accessCells(resource.kind.kind)
+            ?? row.platformCells(resource.kind.kind) ?? row.admissionCells(resource.kind.kind)
         guard let cells, cells.count == resource.columns.count else {
-            return TableRow(cells: resource.columns.map { row.plain($0.name) })
+            return TableRow(cells: resource.columns.map { row.genericCell($0.name) })
         }
         return TableRow(cells: cells)
     }
@@ -61,7 +61,7 @@ struct CellContext {
     var age: JSON { .string(Timestamp.age(object["metadata", "creationTimestamp"]?.string, now: now)) }
 
     /// The cell of a kind that has no printer of its own.
-    func plain(_ column: String) -> JSON {
+    func genericCell(_ column: String) -> JSON {
         switch column {
         case "Name": name
         case "Age": age
@@ -69,13 +69,15 @@ struct CellContext {
         }
     }
 
-    func text(_ path: String..., or fallback: String = "") -> JSON {
+    /// The string at a path in the object, or `placeholder` if it is absent or empty.
+    func text(_ path: String..., or placeholder: String = "") -> JSON {
         let value = object.value(at: path)?.string ?? ""
-        return .string(value.isEmpty ? fallback : value)
+        return .string(value.isEmpty ? placeholder : value)
     }
 
     func number(_ path: String...) -> JSON { .int(object.value(at: path)?.int ?? 0) }
 
+    /// The number of elements or members at a path in the object.
     func count(_ path: String...) -> Int {
         switch object.value(at: path) {
         case .array(let values): values.count
@@ -93,9 +95,9 @@ struct CellContext {
     }
 
     /// A LabelSelector object as text.
-    static func selector(_ tree: JSON?) -> JSON {
+    static func selector(_ json: JSON?) -> JSON {
         do throws(StatusError) {
-            let text = try LabelSelector(object: tree).text
+            let text = try LabelSelector(object: json).text
             return .string(text.isEmpty ? "<none>" : text)
         } catch {
             return "<error>"
@@ -103,18 +105,18 @@ struct CellContext {
     }
 
     /// A plain map of labels as text.
-    static func labels(_ tree: JSON?) -> JSON {
-        let text = LabelSelector.text(of: tree?.stringMap ?? [:])
+    static func labels(_ json: JSON?) -> JSON {
+        let text = LabelSelector.text(of: json?.stringMap ?? [:])
         return .string(text.isEmpty ? "<none>" : text)
     }
 
-    static func joined(_ values: [String], or fallback: String = "<none>") -> JSON {
-        .string(values.isEmpty ? fallback : values.joined(separator: ","))
+    static func joined(_ values: [String], or placeholder: String = "<none>") -> JSON {
+        .string(values.isEmpty ? placeholder : values.joined(separator: ","))
     }
 
     /// The first `limit` of `values`, then how many more there are.
     static func shortened(_ values: [String], limit: Int = 3) -> String {
-        let shown = values.prefix(limit).joined(separator: ",")
-        return values.count > limit ? "\(shown) + \(values.count - limit) more..." : shown
+        let listed = values.prefix(limit).joined(separator: ",")
+        return values.count > limit ? "\(listed) + \(values.count - limit) more..." : listed
     }
 }

@@ -1,17 +1,19 @@
 // Table rows of the workload kinds and related kinds.
+// `CellContext` (Table.swift) supplies the `object` and helpers such as `name`, `age` and `text`.
 
 extension CellContext {
-    func workload(_ kind: String) -> [JSON]? {
+    /// The cells in the order of the kind's columns in resources.tern; nil if the kind is not handled in this file.
+    func workloadCells(_ kind: String) -> [JSON]? {
         switch kind {
-        case "Deployment": deployment
-        case "ReplicaSet": replicas + [age] + template + [Self.selector(object["spec", "selector"])]
-        case "ReplicationController": replicas + [age] + template + [Self.labels(object["spec", "selector"])]
-        case "DaemonSet": daemonSet
+        case "Deployment": deploymentCells
+        case "ReplicaSet": replicaCells + [age] + templateCells + [Self.selector(object["spec", "selector"])]
+        case "ReplicationController": replicaCells + [age] + templateCells + [Self.labels(object["spec", "selector"])]
+        case "DaemonSet": daemonSetCells
         case "StatefulSet":
-            [name, .string("\(count(status: "readyReplicas"))/\(desired)"), age] + template
-        case "Job": job
-        case "CronJob": cronJob
-        case "ControllerRevision": controllerRevision
+            [name, .string("\(statusCount("readyReplicas"))/\(desiredReplicas)"), age] + templateCells
+        case "Job": jobCells
+        case "CronJob": cronJobCells
+        case "ControllerRevision": controllerRevisionCells
         case "PodTemplate": [name] + containers("template") + [Self.labels(object["template", "metadata", "labels"])]
         case "Scale": [name, number("spec", "replicas"), number("status", "replicas"), age]
         case "PodDisruptionBudget":
@@ -19,49 +21,49 @@ extension CellContext {
                 name, intOrString("spec", "minAvailable"), intOrString("spec", "maxUnavailable"),
                 number("status", "disruptionsAllowed"), age
             ]
-        case "HorizontalPodAutoscaler": autoscaler
+        case "HorizontalPodAutoscaler": autoscalerCells
         case "PriorityClass":
             [name, number("value"), .bool(object["globalDefault"]?.bool ?? false), age, text("preemptionPolicy")]
         default: nil
         }
     }
 
-    private var template: [JSON] { containers("spec", "template") }
-    private var desired: Int64 { object["spec", "replicas"]?.int ?? 1 }
-    private func count(status field: String) -> Int64 { object["status", field]?.int ?? 0 }
+    private var templateCells: [JSON] { containers("spec", "template") }
+    private var desiredReplicas: Int64 { object["spec", "replicas"]?.int ?? 1 }
+    private func statusCount(_ field: String) -> Int64 { object["status", field]?.int ?? 0 }
 
-    private var replicas: [JSON] {
-        [name, .int(desired), number("status", "replicas"), number("status", "readyReplicas")]
+    private var replicaCells: [JSON] {
+        [name, .int(desiredReplicas), number("status", "replicas"), number("status", "readyReplicas")]
     }
 
-    private var deployment: [JSON] {
-        let ready = "\(count(status: "readyReplicas"))/\(object["spec", "replicas"]?.int ?? 0)"
+    private var deploymentCells: [JSON] {
+        let ready = "\(statusCount("readyReplicas"))/\(object["spec", "replicas"]?.int ?? 0)"
         return [name, .string(ready), number("status", "updatedReplicas"), number("status", "availableReplicas"), age]
-            + template
+            + templateCells
             + [Self.selector(object["spec", "selector"])]
     }
 
-    private var daemonSet: [JSON] {
+    private var daemonSetCells: [JSON] {
         let counts = [
             "desiredNumberScheduled", "currentNumberScheduled", "numberReady", "updatedNumberScheduled",
             "numberAvailable"
         ]
-        return [name] + counts.map { .int(count(status: $0)) } + [
+        return [name] + counts.map { .int(statusCount($0)) } + [
             Self.labels(object["spec", "template", "spec", "nodeSelector"]), age
-        ] + template
+        ] + templateCells
             + [Self.selector(object["spec", "selector"])]
     }
 
-    private var job: [JSON] {
-        let succeeded = count(status: "succeeded")
+    private var jobCells: [JSON] {
+        let succeeded = statusCount("succeeded")
         let completions: String
-        if let wanted = object["spec", "completions"]?.int {
-            completions = "\(succeeded)/\(wanted)"
+        if let desiredCompletions = object["spec", "completions"]?.int {
+            completions = "\(succeeded)/\(desiredCompletions)"
         } else {
             let parallelism = object["spec", "parallelism"]?.int ?? 0
             completions = parallelism > 1 ? "\(succeeded)/1 of \(parallelism)" : "\(succeeded)/1"
         }
-        return [name, .string(jobStatus), .string(completions), .string(jobDuration), age] + template + [
+        return [name, .string(jobStatus), .string(completions), .string(jobDuration), age] + templateCells + [
             Self.selector(object["spec", "selector"])
         ]
     }
@@ -82,7 +84,7 @@ extension CellContext {
         return Timestamp.humanDuration((end ?? now) - start)
     }
 
-    private var cronJob: [JSON] {
+    private var cronJobCells: [JSON] {
         let last = object["status", "lastScheduleTime"]?.string
         let isSuspended = object["spec", "suspend"]?.bool == true
         return [
@@ -95,7 +97,7 @@ extension CellContext {
         ]
     }
 
-    private var controllerRevision: [JSON] {
+    private var controllerRevisionCells: [JSON] {
         var owner = "<none>"
         if let reference = object.controllerReference {
             let kind = GroupVersionKind(apiVersion: reference.apiVersion, kind: reference.kind)

@@ -21,9 +21,9 @@ package enum YAML {
     /// Parses one document and throws for duplicate keys. Empty input is null.
     package static func parse(_ bytes: [UInt8]) throws(YAMLError) -> JSON {
         var duplicates: [String] = []
-        let tree = try parse(bytes, duplicates: &duplicates)
-        try refuse(duplicates)
-        return tree
+        let json = try parse(bytes, duplicates: &duplicates)
+        try rejectDuplicates(duplicates)
+        return json
     }
 
     package static func parse(_ text: String) throws(YAMLError) -> JSON { try parse(Array(text.utf8)) }
@@ -31,30 +31,30 @@ package enum YAML {
     /// Parses one document. For a duplicate key the last value wins, and `duplicates` gets upstream's message: `line 5:
     /// key "data" already set in map`.
     package static func parse(_ bytes: [UInt8], duplicates: inout [String]) throws(YAMLError) -> JSON {
-        var composer = try composer(bytes)
-        let tree = try composer.document()
+        var composer = try makeComposer(bytes)
+        let json = try composer.nextDocument()
         duplicates += composer.duplicates
-        return tree ?? .null
+        return json ?? .null
     }
 
     /// Parses all documents and skips the empty ones.
     package static func parseAll(_ bytes: [UInt8]) throws(YAMLError) -> [JSON] {
-        var composer = try composer(bytes)
+        var composer = try makeComposer(bytes)
         var documents: [JSON] = []
-        while let tree = try composer.document() {
-            if !tree.isNull { documents.append(tree) }
+        while let json = try composer.nextDocument() {
+            if !json.isNull { documents.append(json) }
         }
-        try refuse(composer.duplicates)
+        try rejectDuplicates(composer.duplicates)
         return documents
     }
 
-    private static func refuse(_ duplicates: [String]) throws(YAMLError) {
+    private static func rejectDuplicates(_ duplicates: [String]) throws(YAMLError) {
         if duplicates.isEmpty { return }
         let lines = duplicates.map { "  \($0)" }.joined(separator: "\n")
         throw YAMLError(message: "yaml: unmarshal errors:\n\(lines)")
     }
 
-    private static func composer(_ bytes: [UInt8]) throws(YAMLError) -> YAMLComposer {
+    private static func makeComposer(_ bytes: [UInt8]) throws(YAMLError) -> YAMLComposer {
         guard bytes.count <= bytesMax else {
             throw YAMLError(message: "yaml: document is larger than \(bytesMax) bytes")
         }
@@ -68,14 +68,14 @@ package enum YAML {
 
 /// Interprets YAML scalars as JSON values.
 enum YAMLScalar {
-    private static let strings: Set<String> = ["tag:yaml.org,2002:binary", "tag:yaml.org,2002:str"]
+    private static let stringTags: Set<String> = ["tag:yaml.org,2002:binary", "tag:yaml.org,2002:str"]
     /// The tags that make a quoted scalar parse like an unquoted one, as in `!!int '80'`.
-    private static let others = Set(["bool", "float", "int", "null"].map { "tag:yaml.org,2002:\($0)" })
+    private static let typedTags = Set(["bool", "float", "int", "null"].map { "tag:yaml.org,2002:\($0)" })
 
     static func value(_ scalar: YAMLScalarText) throws(YAMLError) -> JSON {
-        let isMeant = scalar.isPlain || scalar.tag.map(others.contains) == true
-        if !isMeant || scalar.tag.map(strings.contains) == true { return .string(scalar.text) }
-        return try plain(scalar.text)
+        let infersType = scalar.isPlain || scalar.tag.map(typedTags.contains) == true
+        if !infersType || scalar.tag.map(stringTags.contains) == true { return .string(scalar.text) }
+        return try plainValue(scalar.text)
     }
 
     /// Converts a mapping key to a JSON key. Numbers and booleans become their text.
@@ -90,7 +90,7 @@ enum YAMLScalar {
     /// Whether `text` is still a string without quotes, even for parsers that support timestamps and base-60 numbers.
     static func isString(_ text: String) -> Bool {
         if isTime(text.utf8) || isSexagesimal(text.utf8) { return false }
-        do throws(YAMLError) { return try plain(text) == .string(text) } catch { return false }
+        do throws(YAMLError) { return try plainValue(text) == .string(text) } catch { return false }
     }
 
     /// Whether `text` looks like `2024-1-2`, `2024-01-02T03:04:05Z` or `2024-01-02 03:04:05`.
@@ -116,11 +116,11 @@ enum YAMLScalar {
         return first.allSatisfy { $0.isDigit || $0 == UInt8(ascii: "_") }
             && digits.allSatisfy { part in
                 (1...2).contains(part.count) && part.allSatisfy(\.isDigit)
-                    && (part.count == 1 || part.first.map { $0 < 0x36 } == true)
+                    && (part.count == 1 || part.first.map { $0 < UInt8(ascii: "6") } == true)
             }
     }
 
-    private static func plain(_ text: String) throws(YAMLError) -> JSON {
+    private static func plainValue(_ text: String) throws(YAMLError) -> JSON {
         switch text {
         case "", "~", "null", "Null", "NULL": return .null
         case "y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON": return true
@@ -134,7 +134,7 @@ enum YAMLScalar {
     private static func number(_ text: String) -> JSON? {
         guard let first = text.utf8.first, first.isDigit || "+-.".utf8.contains(first) else { return nil }
         let digits = text.replacing("_", with: "")
-        if let whole = integer(digits) { return .int(whole) }
+        if let wholeNumber = integer(digits) { return .int(wholeNumber) }
         let body = digits.drop { $0 == "+" || $0 == "-" }
         let isDecimal =
             body.utf8.contains(where: \.isDigit) && body.utf8.allSatisfy { $0.isDigit || ".eE+-".utf8.contains($0) }
@@ -142,7 +142,7 @@ enum YAMLScalar {
             let value = Double(digits)
         else { return nil }
         // Upstream converts through JSON, which drops a zero fraction: `8080.0` is a valid port.
-        if let whole = Int64(exactly: value) { return .int(whole) }
+        if let wholeNumber = Int64(exactly: value) { return .int(wholeNumber) }
         return value.isFinite ? .double(value) : nil
     }
 

@@ -49,10 +49,10 @@ struct YAMLEvents: ~Copyable {
     mutating func next() throws(YAMLError) -> YAMLEvent {
         var event = yaml_event_t()
         while true {
-            guard yaml_parser_parse(parser, &event) == 1 else { throw YAMLError(message: problem) }
+            guard yaml_parser_parse(parser, &event) == 1 else { throw YAMLError(message: errorMessage) }
             defer { yaml_event_delete(&event) }
             line = event.start_mark.line + 1
-            if let found = Self.event(event) { return found }
+            if let converted = Self.event(event) { return converted }
         }
     }
 
@@ -89,12 +89,12 @@ struct YAMLEvents: ~Copyable {
     /// - The line number is that of the error's context if there is one, otherwise that of the problem itself.
     /// - Scanner errors count lines from 1, and parser errors from 0.
     /// - An error in the first line has no line number.
-    private var problem: String {
+    private var errorMessage: String {
         let error = parser.pointee
-        let what = error.problem.map { String(cString: $0) } ?? "out of memory"
-        guard error.error == YAML_SCANNER_ERROR || error.error == YAML_PARSER_ERROR else { return "yaml: \(what)" }
+        let reason = error.problem.map { String(cString: $0) } ?? "out of memory"
+        guard error.error == YAML_SCANNER_ERROR || error.error == YAML_PARSER_ERROR else { return "yaml: \(reason)" }
         let lines = [error.context == nil ? 0 : error.context_mark.line, error.problem_mark.line]
-        guard let line = lines.first(where: { $0 > 0 }) else { return "yaml: \(what)" }
-        return "yaml: line \(error.error == YAML_SCANNER_ERROR ? line + 1 : line): \(what)"
+        guard let line = lines.first(where: { $0 > 0 }) else { return "yaml: \(reason)" }
+        return "yaml: line \(error.error == YAML_SCANNER_ERROR ? line + 1 : line): \(reason)"
     }
 }

@@ -9,15 +9,16 @@ extension YAML {
         switch value {
         case .object(let object) where !object.isEmpty: writeObject(object, 0, &out)
         case .array(let values) where !values.isEmpty: writeArray(values, 0, &out)
-        default: out = scalar(value, 0) + "\n"
+        default: out = scalarText(value, 0) + "\n"
         }
         return out
     }
 
     private static func writeObject(_ object: JSONObject, _ indent: Int, _ out: inout String) {
         for (index, member) in object.members.sorted(by: { $0.key < $1.key }).enumerated() {
+            // The first member of a list element continues the line of the element's dash.
             if index > 0 || !out.hasSuffix("- ") { out += String(repeating: " ", count: indent) }
-            out += quoted(member.key) + ":"
+            out += quotedIfNeeded(member.key) + ":"
             switch member.value {
             case .object(let inner) where !inner.isEmpty:
                 out += "\n"
@@ -25,7 +26,7 @@ extension YAML {
             case .array(let values) where !values.isEmpty:
                 out += "\n"
                 writeArray(values, indent, &out)
-            default: out += " \(scalar(member.value, indent + 2))\n"
+            default: out += " \(scalarText(member.value, indent + 2))\n"
             }
         }
     }
@@ -39,14 +40,14 @@ extension YAML {
                 out.removeLast()
                 out += "\n"
                 writeArray(inner, indent + 2, &out)
-            default: out += "\(scalar(value, indent + 2))\n"
+            default: out += "\(scalarText(value, indent + 2))\n"
             }
         }
     }
 
-    private static func scalar(_ value: JSON, _ indent: Int) -> String {
+    private static func scalarText(_ value: JSON, _ indent: Int) -> String {
         switch value {
-        case .string(let text): literal(text, indent) ?? quoted(text)
+        case .string(let text): literalBlock(text, indent) ?? quotedIfNeeded(text)
         case .object: "{}"
         case .array: "[]"
         default: value.text
@@ -54,7 +55,7 @@ extension YAML {
     }
 
     /// Formats a multi-line string as a literal block; nil if that would not preserve it exactly.
-    private static func literal(_ text: String, _ indent: Int) -> String? {
+    private static func literalBlock(_ text: String, _ indent: Int) -> String? {
         guard text.contains("\n"), !text.hasPrefix(" "), !text.hasPrefix("\n"), !text.hasSuffix("\n\n") else {
             return nil
         }
@@ -63,15 +64,15 @@ extension YAML {
         else { return nil }
         let lines = (text.hasSuffix("\n") ? text.dropLast() : text[...]).split(
             separator: "\n", omittingEmptySubsequences: false)
-        let pad = String(repeating: " ", count: indent)
-        let body = lines.map { $0.isEmpty ? "" : pad + $0 }.joined(separator: "\n")
+        let indentation = String(repeating: " ", count: indent)
+        let body = lines.map { $0.isEmpty ? "" : indentation + $0 }.joined(separator: "\n")
         return (text.hasSuffix("\n") ? "|\n" : "|-\n") + body
     }
 
-    private static func quoted(_ text: String) -> String { isPlain(text) ? text : JSON.string(text).text }
+    private static func quotedIfNeeded(_ text: String) -> String { needsNoQuotes(text) ? text : JSON.string(text).text }
 
     /// Whether a text, unquoted, is read back as the same string.
-    private static func isPlain(_ text: String) -> Bool {
+    private static func needsNoQuotes(_ text: String) -> Bool {
         guard let first = text.utf8.first,
             first.isAlphanumeric || first == UInt8(ascii: "_") || first == UInt8(ascii: "/")
                 || first == UInt8(ascii: ".")

@@ -10,26 +10,27 @@ package struct CronError: Error, Sendable, Hashable {
 extension CronSchedule {
     /// Parses a schedule in `zone`, unless it begins with its own time zone (`TZ=Asia/Tokyo 0 5 * * *`).
     package init(
-        _ given: String, in zone: ZoneRules = .utc, zones: (String) -> ZoneRules? = ZoneFiles.zone
+        _ schedule: String, in zone: ZoneRules = .utc, zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) throws(CronError) {
-        if given.isEmpty { throw CronError("empty spec string") }
-        var text = given[...]
-        var place = zone
-        if given.hasPrefix("TZ=") || given.hasPrefix("CRON_TZ=") {
+        if schedule.isEmpty { throw CronError("empty spec string") }
+        var text = schedule[...]
+        var effectiveZone = zone
+        if schedule.hasPrefix("TZ=") || schedule.hasPrefix("CRON_TZ=") {
             guard let end = text.firstIndex(of: " ") else {
                 throw CronError("invalid schedule format: runtime error: slice bounds out of range [:-1]")
             }
             let name = text[..<end].drop { $0 != "=" }.dropFirst()
-            guard let found = zones(String(name)) else {
+            guard let namedZone = zones(String(name)) else {
                 throw CronError("provided bad location \(name): unknown time zone \(name)")
             }
-            place = found
+            effectiveZone = namedZone
             text = text[end...].drop(while: \.isWhitespace)
         }
-        self = text.first == "@" ? try Self.named(String(text), place) : .times(try CronTimes(text, place))
+        self = text.first == "@" ? try Self.parseMacro(String(text), effectiveZone) : .times(try CronTimes(text, effectiveZone))
     }
 
-    private static func named(_ text: String, _ zone: ZoneRules) throws(CronError) -> CronSchedule {
+    private static func parseMacro(_ text: String, _ zone: ZoneRules) throws(CronError) -> CronSchedule {
+        // The default is midnight of every day. In each field, bit n stands for the value n.
         var times = CronTimes(zone: zone)
         switch text {
         case "@yearly", "@annually":
@@ -42,8 +43,8 @@ extension CronSchedule {
         default:
             let every = "@every "
             guard text.hasPrefix(every) else { throw CronError("unrecognized descriptor: \(text)") }
-            let length = String(text.dropFirst(every.count))
-            do { return .every(max(1, Int64(try GoDuration.seconds(length)))) } catch {
+            let duration = String(text.dropFirst(every.count))
+            do { return .every(max(1, Int64(try GoDuration.seconds(duration)))) } catch {
                 throw CronError("failed to parse duration \(text): \(error.message)")
             }
         }
@@ -59,11 +60,11 @@ extension CronTimes {
             throw CronError(
                 "expected exactly 5 fields, found \(fields.count): [\(fields.joined(separator: " "))]")
         }
-        minutes = try CronBounds.minutes.read(fields[0]).bits
-        hours = try CronBounds.hours.read(fields[1]).bits
-        days = try CronBounds.days.read(fields[2])
-        months = try CronBounds.months.read(fields[3]).bits
-        weekdays = try CronBounds.weekdays.read(fields[4])
+        minutes = try CronBounds.minutes.parseField(fields[0]).bits
+        hours = try CronBounds.hours.parseField(fields[1]).bits
+        days = try CronBounds.days.parseField(fields[2])
+        months = try CronBounds.months.parseField(fields[3]).bits
+        weekdays = try CronBounds.weekdays.parseField(fields[4])
     }
 }
 
@@ -80,38 +81,38 @@ private struct CronBounds {
     static let weekdays = CronBounds(range: 0...6, names: ["sun", "mon", "tue", "wed", "thu", "fri", "sat"])
 
     /// Parses one field, such as `1,3-5,*/10`.
-    func read(_ text: String) throws(CronError) -> CronField {
+    func parseField(_ text: String) throws(CronError) -> CronField {
         var field = CronField()
         for part in text.split(separator: ",") {
-            let one = try self.part(String(part))
-            field.bits |= one.bits
-            field.isOpen = field.isOpen || one.isOpen
+            let parsed = try self.parseRange(String(part))
+            field.bits |= parsed.bits
+            field.isWildcard = field.isWildcard || parsed.isWildcard
         }
         return field
     }
 
-    private func part(_ text: String) throws(CronError) -> CronField {
-        let halves = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-        let ends = halves[0].split(separator: "-", omittingEmptySubsequences: false).map(String.init)
+    private func parseRange(_ text: String) throws(CronError) -> CronField {
+        let rangeAndStep = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        let bounds = rangeAndStep[0].split(separator: "-", omittingEmptySubsequences: false).map(String.init)
         var (low, high) = (range.lowerBound, range.upperBound)
-        let isStar = ends[0] == "*" || ends[0] == "?"
+        let isStar = bounds[0] == "*" || bounds[0] == "?"
         if !isStar {
-            if ends.count > 2 { throw CronError("too many hyphens: \(text)") }
-            low = try number(ends[0])
-            high = ends.count == 2 ? try number(ends[1]) : low
+            if bounds.count > 2 { throw CronError("too many hyphens: \(text)") }
+            low = try parseValue(bounds[0])
+            high = bounds.count == 2 ? try parseValue(bounds[1]) : low
         }
-        if halves.count > 2 { throw CronError("too many slashes: \(text)") }
+        if rangeAndStep.count > 2 { throw CronError("too many slashes: \(text)") }
         var step: UInt64 = 1
-        if halves.count == 2 {
-            step = try CronBounds.plain(halves[1])
-            if ends.count == 1 { high = range.upperBound }
+        if rangeAndStep.count == 2 {
+            step = try CronBounds.parseUnsigned(rangeAndStep[1])
+            if bounds.count == 1 { high = range.upperBound }
         }
-        try check(low, high, step, text)
+        try validateRange(low, high, step, text)
         let bits = stride(from: low, through: high, by: Int(clamping: step)).reduce(UInt64(0)) { $0 | 1 << $1 }
-        return CronField(bits: bits, isOpen: isStar && step == 1)
+        return CronField(bits: bits, isWildcard: isStar && step == 1)
     }
 
-    private func check(_ low: UInt64, _ high: UInt64, _ step: UInt64, _ text: String) throws(CronError) {
+    private func validateRange(_ low: UInt64, _ high: UInt64, _ step: UInt64, _ text: String) throws(CronError) {
         if low < range.lowerBound {
             throw CronError("beginning of range (\(low)) below minimum (\(range.lowerBound)): \(text)")
         }
@@ -122,17 +123,17 @@ private struct CronBounds {
         if step == 0 { throw CronError("step of range should be a positive number: \(text)") }
     }
 
-    private func number(_ text: String) throws(CronError) -> UInt64 {
-        if let place = names.firstIndex(of: text.lowercased()) { return range.lowerBound + UInt64(place) }
-        return try Self.plain(text)
+    private func parseValue(_ text: String) throws(CronError) -> UInt64 {
+        if let index = names.firstIndex(of: text.lowercased()) { return range.lowerBound + UInt64(index) }
+        return try Self.parseUnsigned(text)
     }
 
-    private static func plain(_ text: String) throws(CronError) -> UInt64 {
+    private static func parseUnsigned(_ text: String) throws(CronError) -> UInt64 {
         let digits = text.first == "+" || text.first == "-" ? text.dropFirst() : text[...]
-        let isNumber = !digits.isEmpty && digits.utf8.allSatisfy { (48...57).contains($0) }
+        let isNumber = !digits.isEmpty && digits.utf8.allSatisfy { $0.isDigit }
         guard isNumber, let value = Int64(text) else {
-            let why = isNumber ? "value out of range" : "invalid syntax"
-            throw CronError("failed to parse int from \(text): strconv.Atoi: parsing \(Go.quote(text)): \(why)")
+            let reason = isNumber ? "value out of range" : "invalid syntax"
+            throw CronError("failed to parse int from \(text): strconv.Atoi: parsing \(Go.quote(text)): \(reason)")
         }
         if value < 0 { throw CronError("negative number (\(value)) not allowed: \(text)") }
         return UInt64(value)

@@ -19,11 +19,12 @@ package enum CronSchedule: Sendable, Hashable {
     package func last(after start: Int64, upTo now: Int64) -> Int64? {
         guard let first = next(after: start), first <= now else { return nil }
         if case .every(let seconds) = self { return first + (now - first) / seconds * seconds }
+        // A binary search, because stepping through every missed time could take very long.
         var low = first
         var high = now
         while low < high {
             let middle = low + (high - low + 1) / 2
-            if let found = next(after: middle - 1), found <= now { low = found } else { high = middle - 1 }
+            if let scheduled = next(after: middle - 1), scheduled <= now { low = scheduled } else { high = middle - 1 }
         }
         return low
     }
@@ -37,6 +38,7 @@ package struct CronTimes: Sendable, Hashable {
     var months: UInt64 = CronField.all(1...12).bits
     var weekdays: CronField = .all(0...6)
     var zone: ZoneRules
+    private static let secondsPerDay: Int64 = 86_400
     private static let yearsMax: Int64 = 5
 
     init(zone: ZoneRules) { self.zone = zone }
@@ -44,53 +46,54 @@ package struct CronTimes: Sendable, Hashable {
     /// The first matching time after `start`. The search advances in real time, so an hour that daylight saving skips
     /// never matches, and one that it repeats matches twice.
     func next(after start: Int64) -> Int64? {
-        var at = start + 1
-        var last: Int64?
+        var candidate = start + 1
+        var lastYear: Int64?
         while true {
-            let local = at + zone.offset(at: at)
-            let second = (local % 86_400 + 86_400) % 86_400
-            let day = (local - second) / 86_400
+            let local = candidate + zone.offset(at: candidate)
+            let secondOfDay = (local % Self.secondsPerDay + Self.secondsPerDay) % Self.secondsPerDay
+            let day = (local - secondOfDay) / Self.secondsPerDay
             let date = Timestamp.civil(day)
-            let limit = last ?? date.year + Self.yearsMax
-            last = limit
+            let limit = lastYear ?? date.year + Self.yearsMax
+            lastYear = limit
             if date.year > limit { return nil }
-            if months & 1 << UInt64(date.month) == 0 {
+            if months & (1 << UInt64(date.month)) == 0 {
                 let isDecember = date.month == 12
                 let next = Timestamp.days(isDecember ? date.year + 1 : date.year, isDecember ? 1 : date.month + 1, 1)
-                at = max(at + 1, beginning(of: next))
+                candidate = max(candidate + 1, startOfDay(next))
             } else if !matches(day, date.day) {
-                at = max(at + 1, beginning(of: day + 1))
-            } else if hours & 1 << UInt64(second / 3600) == 0 {
-                at += 3600 - second % 3600
-            } else if second % 60 != 0 || minutes & 1 << UInt64(second / 60 % 60) == 0 {
-                at += 60 - second % 60
+                candidate = max(candidate + 1, startOfDay(day + 1))
+            } else if hours & (1 << UInt64(secondOfDay / 3600)) == 0 {
+                candidate += 3600 - secondOfDay % 3600
+            } else if secondOfDay % 60 != 0 || minutes & (1 << UInt64(secondOfDay / 60 % 60)) == 0 {
+                candidate += 60 - secondOfDay % 60
             } else {
-                return at
+                return candidate
             }
         }
     }
 
     /// Whether a day matches. If both the day of the month and the weekday are restricted, either one suffices.
     private func matches(_ day: Int64, _ dayOfMonth: Int64) -> Bool {
-        let month = days.bits & 1 << UInt64(dayOfMonth) != 0
-        let week = weekdays.bits & 1 << UInt64(Timestamp.weekday(day)) != 0
-        return days.isOpen || weekdays.isOpen ? month && week : month || week
+        let matchesDay = days.bits & (1 << UInt64(dayOfMonth)) != 0
+        let matchesWeekday = weekdays.bits & (1 << UInt64(Timestamp.weekday(day))) != 0
+        if days.isWildcard || weekdays.isWildcard { return matchesDay && matchesWeekday }
+        return matchesDay || matchesWeekday
     }
 
     /// The first instant of a local day. If daylight saving skips midnight, it is the instant after the gap.
-    private func beginning(of day: Int64) -> Int64 {
-        let wanted = day * 86_400
-        let at = zone.instant(ofLocal: wanted)
-        return at + max(0, wanted - at - zone.offset(at: at))
+    private func startOfDay(_ day: Int64) -> Int64 {
+        let localMidnight = day * Self.secondsPerDay
+        let candidate = zone.instant(ofLocal: localMidnight)
+        return candidate + max(0, localMidnight - candidate - zone.offset(at: candidate))
     }
 }
 
 /// The values that one field matches, and whether it is unrestricted (`*`).
 struct CronField: Sendable, Hashable {
     var bits: UInt64 = 0
-    var isOpen = false
+    var isWildcard = false
 
     static func all(_ range: ClosedRange<UInt64>) -> CronField {
-        CronField(bits: range.reduce(0) { $0 | 1 << $1 }, isOpen: true)
+        CronField(bits: range.reduce(0) { $0 | 1 << $1 }, isWildcard: true)
     }
 }

@@ -3,7 +3,7 @@
 import Glibc
 
 package enum ZoneFiles {
-    private static let folders = ["/usr/share/zoneinfo/", "/usr/share/lib/zoneinfo/", "/usr/lib/locale/TZ/"]
+    private static let directories = ["/usr/share/zoneinfo/", "/usr/share/lib/zoneinfo/", "/usr/lib/locale/TZ/"]
     private static let bytesMax = 1 << 20
 
     /// The zone of a name such as `Europe/Berlin`; nil when the database has none, or there is no database.
@@ -13,8 +13,8 @@ package enum ZoneFiles {
         guard !name.utf8.contains(0), !parts.contains(".."), !parts.contains(""), !name.contains("\\") else {
             return nil
         }
-        for folder in folders {
-            if let bytes = read(folder + name) { return ZoneRules(bytes) }
+        for directory in directories {
+            if let bytes = read(directory + name) { return ZoneRules(bytes) }
         }
         return nil
     }
@@ -25,9 +25,9 @@ package enum ZoneFiles {
         var bytes = [UInt8](repeating: 0, count: 4096)
         var count = 0
         while true {
-            let got = bytes.withUnsafeMutableBytes { fread($0.baseAddress! + count, 1, $0.count - count, file) }
-            count += got
-            if got == 0 { return ferror(file) == 0 ? Array(bytes[..<count]) : nil }
+            let bytesRead = bytes.withUnsafeMutableBytes { fread($0.baseAddress! + count, 1, $0.count - count, file) }
+            count += bytesRead
+            if bytesRead == 0 { return ferror(file) == 0 ? Array(bytes[..<count]) : nil }
             if count == bytes.count {
                 guard count < bytesMax else { return nil }
                 bytes += [UInt8](repeating: 0, count: count)

@@ -1,6 +1,7 @@
 // 64-bit FNV-1a: a hash that is the same in every process and release, unlike Swift's own.
 
 package enum FNV {
+    /// The hash of no bytes (FNV's offset basis).
     package static let empty: UInt64 = 0xcbf2_9ce4_8422_2325
 
     /// Hashes `bytes`. Pass an earlier result as `hash` to continue it.

@@ -12,6 +12,7 @@ extension JSON {
     package var int: Int64? {
         switch self {
         case .int(let value): value
+        // The bound is just below `Int64.max`.
         case .double(let value) where value == value.rounded() && abs(value) < 9.2e18: Int64(value)
         default: nil
         }
@@ -46,9 +47,9 @@ extension JSON {
     /// The value at a path of member names, such as `pod["spec", "nodeName"]`. Assigning creates missing parents.
     package subscript(first: String, second: String, rest: String...) -> JSON? {
         get {
-            var here = self[first]?[second]
-            for key in rest { here = here?[key] }
-            return here
+            var current = self[first]?[second]
+            for key in rest { current = current?[key] }
+            return current
         }
         set {
             // Most chains have two names, and need no arrays.
@@ -65,9 +66,9 @@ extension JSON {
 
     /// The value at a path of member names.
     package func value(at path: [String]) -> JSON? {
-        var here: JSON? = self
-        for key in path { here = here?[key] }
-        return here
+        var current: JSON? = self
+        for key in path { current = current?[key] }
+        return current
     }
 
     /// Sets (or with nil removes) the value at a path of member names; removing from an absent parent does nothing.
@@ -98,7 +99,7 @@ extension JSON {
     package var stringMap: [String: String] {
         guard case .object(let object) = self else { return [:] }
         return Dictionary(
-            object.members.compactMap { m in m.value.string.map { (m.key, $0) } }, uniquingKeysWith: { $1 })
+            object.members.compactMap { member in member.value.string.map { (member.key, $0) } }, uniquingKeysWith: { $1 })
     }
 
     /// An object of strings, ordered by key.

@@ -61,14 +61,15 @@ package struct JSONObject: Sendable {
 
     /// Removes duplicate keys. Each key keeps its last value and its first position.
     mutating func keepLastOfEachKey() {
-        if members.count <= MemberTable.unindexedMembersMax, !hasDoubledKeyAmongFew { return }
+        if members.count <= MemberTable.unindexedMembersMax, !hasDuplicateKey { return }
         let all = members
         var table = MemberTable()
         for member in all { table[member.key] = member.value }
         self = table.object
     }
 
-    private var hasDoubledKeyAmongFew: Bool {
+    /// Compares all pairs of keys, so it is only for small objects.
+    private var hasDuplicateKey: Bool {
         for right in members.indices.dropFirst() {
             for left in 0..<right where members[left].key == members[right].key { return true }
         }
@@ -77,14 +78,14 @@ package struct JSONObject: Sendable {
 
     /// Changes one member in place, without a copy of its value.
     package mutating func modify<R>(
-        _ key: String, default fallback: JSON = .null, _ body: (inout JSON) throws -> R
+        _ key: String, default defaultValue: JSON = .null, _ body: (inout JSON) throws -> R
     )
         rethrows -> R
     {
         let i =
             index(of: key)
             ?? {
-                members.append(Member(key: key, value: fallback))
+                members.append(Member(key: key, value: defaultValue))
                 return members.count - 1
             }()
         return try body(&members[i].value)
@@ -98,20 +99,21 @@ extension JSONObject: Hashable {
         guard left.count == right.count else { return false }
         for index in left.members.indices {
             guard left.members[index].key == right.members[index].key else {
-                return hasSame(left.members[index...], right.members[index...])
+                return haveSameMembers(left.members[index...], right.members[index...])
             }
             if left.members[index].value != right.members[index].value { return false }
         }
         return true
     }
 
-    private static func hasSame(_ left: ArraySlice<Member>, _ right: ArraySlice<Member>) -> Bool {
+    private static func haveSameMembers(_ left: ArraySlice<Member>, _ right: ArraySlice<Member>) -> Bool {
         var others = MemberTable(JSONObject(uniqueMembers: Array(right)))
         return left.allSatisfy { others[$0.key] == $0.value }
     }
 
     package func hash(into hasher: inout Hasher) {
         hasher.combine(count)
+        // A sum does not depend on the order of the members, as equality requires.
         var sum = 0
         for member in members { sum &+= member.hashValue }
         hasher.combine(sum)

@@ -6,11 +6,12 @@ package enum JSONOutline {
     /// Longer paths are truncated, because they appear in messages.
     static let pathBytesMax = 1024
 
+    /// An object or array that the scan has entered and not yet left.
     private struct Level {
         let isArray: Bool
         /// The hash of the path of this object or array.
         let hash: UInt64
-        let isTop: Bool
+        let isRoot: Bool
         /// The current position in this container: an element's index or the last member's key, with the hash of its
         /// path.
         var index = 0
@@ -24,17 +25,17 @@ package enum JSONOutline {
 
     /// The paths of the keys at these offsets (of their opening quotes), in the order of the text.
     static func paths(of offsets: [Int], in bytes: UnsafeRawBufferPointer) -> [String] {
-        let wanted = Set(offsets)
-        var found: [String] = []
-        eachKey(bytes) { offset, levels in
-            guard wanted.contains(offset) else { return }
-            let path = text(levels, bytes)
-            if !found.contains(path) { found.append(path) }
+        let wantedOffsets = Set(offsets)
+        var paths: [String] = []
+        forEachKey(bytes) { offset, levels in
+            guard wantedOffsets.contains(offset) else { return }
+            let path = pathText(levels, bytes)
+            if !paths.contains(path) { paths.append(path) }
         }
-        return found
+        return paths
     }
 
-    private static func text(_ levels: [Level], _ bytes: UnsafeRawBufferPointer) -> String {
+    private static func pathText(_ levels: [Level], _ bytes: UnsafeRawBufferPointer) -> String {
         var path = ""
         for level in levels {
             if level.isArray {
@@ -52,38 +53,43 @@ package enum JSONOutline {
     /// `duplicates` holds paths, and `unknown` holds messages such as `unknown field "a.b"`. A duplicate field that is
     /// unknown, or lies inside an unknown one, gets no message of its own.
     package static func problems(duplicates: [String], unknown: [String], in text: [UInt8]) -> [String] {
-        let unknownPaths = unknown.map { String($0.dropFirst("unknown field \"".count).dropLast()) }
-        let doubled = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isBelow($0) } }
-        let messages = doubled.map { "duplicate field \(Go.quote($0))" } + unknown
-        if doubled.isEmpty || unknown.isEmpty { return messages }
+        let unknownPaths = unknown.map { quotedPath(in: $0) }
+        let reportedDuplicates = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) } }
+        let messages = reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknown
+        if reportedDuplicates.isEmpty || unknown.isEmpty { return messages }
         // Find each path's first two offsets by its hash. A duplicate is sorted by its second occurrence.
-        let wanted = (doubled + unknownPaths).map { FNV.hash($0.utf8) }
-        var offsets: [UInt64: [Int]] = Dictionary(wanted.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
+        let pathHashes = (reportedDuplicates + unknownPaths).map { FNV.hash($0.utf8) }
+        var offsets: [UInt64: [Int]] = Dictionary(pathHashes.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
         text.withUnsafeBytes { bytes in
-            eachKey(bytes) { offset, levels in
-                guard let hash = levels.last?.memberHash, let seen = offsets[hash], seen.count < 2 else { return }
-                offsets[hash] = seen + [offset]
+            forEachKey(bytes) { offset, levels in
+                guard let hash = levels.last?.memberHash, let occurrences = offsets[hash], occurrences.count < 2 else { return }
+                offsets[hash] = occurrences + [offset]
             }
         }
-        let order = wanted.enumerated().map { index, hash -> Int in
-            let seen = offsets[hash] ?? []
-            return (index < doubled.count ? seen.last : seen.first) ?? .max
+        let order = pathHashes.enumerated().map { index, hash -> Int in
+            let occurrences = offsets[hash] ?? []
+            return (index < reportedDuplicates.count ? occurrences.last : occurrences.first) ?? .max
         }
         return messages.indices.sorted { (order[$0], $0) < (order[$1], $1) }.map { messages[$0] }
     }
 
+    /// The path inside a message of `CheckedObject.unknownFields`: `a.b` for `unknown field "a.b"`.
+    private static func quotedPath(in message: String) -> String {
+        String(message.dropFirst("unknown field \"".count).dropLast())
+    }
+
     /// Calls `visit` for each key with the offset of its opening quote and the levels that enclose it.
-    private static func eachKey(_ bytes: UnsafeRawBufferPointer, _ visit: (Int, [Level]) -> Void) {
+    private static func forEachKey(_ bytes: UnsafeRawBufferPointer, _ visit: (Int, [Level]) -> Void) {
         var levels: [Level] = []
         var expectsKey = false
-        var at = 0
-        while at < bytes.count {
-            let byte = bytes[at]
+        var position = 0
+        while position < bytes.count {
+            let byte = bytes[position]
             switch byte {
             case UInt8(ascii: "{"), UInt8(ascii: "["):
                 let isArray = byte == UInt8(ascii: "[")
                 let hash = levels.last?.memberHash ?? FNV.empty
-                levels.append(Level(isArray: isArray, hash: hash, isTop: levels.isEmpty, memberHash: hash))
+                levels.append(Level(isArray: isArray, hash: hash, isRoot: levels.isEmpty, memberHash: hash))
                 if isArray { levels[levels.count - 1].enterElement() }
                 expectsKey = !isArray
             case UInt8(ascii: "}"), UInt8(ascii: "]"):
@@ -97,32 +103,32 @@ package enum JSONOutline {
                     levels[last].enterElement()
                 }
             case UInt8(ascii: "\""):
-                let end = endOfString(bytes, at)
+                let end = endOfString(bytes, position)
                 if expectsKey, let last = levels.indices.last {
-                    levels[last].key = (at + 1)..<end
+                    levels[last].key = (position + 1)..<end
                     let start =
-                        levels[last].isTop ? levels[last].hash : FNV.hash(".".utf8, after: levels[last].hash)
-                    levels[last].memberHash = FNV.hash(bytes[(at + 1)..<end], after: start)
-                    visit(at, levels)
+                        levels[last].isRoot ? levels[last].hash : FNV.hash(".".utf8, after: levels[last].hash)
+                    levels[last].memberHash = FNV.hash(bytes[(position + 1)..<end], after: start)
+                    visit(position, levels)
                 }
                 expectsKey = false
-                at = end
+                position = end
             default: break
             }
-            at += 1
+            position += 1
         }
     }
 
     /// The offset of the closing quote.
     private static func endOfString(_ bytes: UnsafeRawBufferPointer, _ start: Int) -> Int {
-        var at = start + 1
-        while at < bytes.count, bytes[at] != UInt8(ascii: "\"") { at += bytes[at] == UInt8(ascii: "\\") ? 2 : 1 }
-        return min(at, bytes.count)
+        var position = start + 1
+        while position < bytes.count, bytes[position] != UInt8(ascii: "\"") { position += bytes[position] == UInt8(ascii: "\\") ? 2 : 1 }
+        return min(position, bytes.count)
     }
 }
 
 extension String {
-    fileprivate func isBelow(_ path: String) -> Bool {
+    fileprivate func isDescendant(of path: String) -> Bool {
         guard utf8.count > path.utf8.count, utf8.starts(with: path.utf8) else { return false }
         let next = utf8[utf8.index(utf8.startIndex, offsetBy: path.utf8.count)]
         return next == UInt8(ascii: ".") || next == UInt8(ascii: "[")

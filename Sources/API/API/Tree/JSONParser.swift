@@ -34,22 +34,22 @@ extension JSON {
 
     /// Parses JSON and reports the paths of duplicate members: `data.a`, `spec.containers[0].name`.
     package static func parse(_ bytes: [UInt8], duplicates: inout [String]) throws(JSONError) -> JSON {
-        var found: [String] = []
+        var paths: [String] = []
         let result = bytes.withUnsafeBytes { buffer -> Result<JSON, JSONError> in
             do throws(JSONError) {
-                return .success(try parse(buffer, duplicates: &found))
+                return .success(try parse(buffer, duplicates: &paths))
             } catch {
                 return .failure(error)
             }
         }
-        duplicates += found
+        duplicates += paths
         return try result.get()
     }
 
     package static func parse(_ bytes: UnsafeRawBufferPointer, duplicates: inout [String]) throws(JSONError) -> JSON {
         guard let base = bytes.baseAddress else { throw JSONError(message: "unexpected end of JSON input", offset: 0) }
         var parser = JSONParser(base.assumingMemoryBound(to: UInt8.self), bytes.count)
-        let value = try parser.document()
+        let value = try parser.parseDocument()
         if !parser.duplicates.isEmpty { duplicates += JSONOutline.paths(of: parser.duplicates, in: bytes) }
         return value
     }
@@ -102,7 +102,7 @@ struct ParseStack<Element>: ~Copyable {
 struct JSONParser: ~Copyable {
     private let bytes: UnsafePointer<UInt8>
     private let count: Int
-    private var at = 0
+    private var position = 0
     private var depth = 0
     /// The offsets of duplicate keys, at most `duplicatesMax` of them.
     private(set) var duplicates: [Int] = []
@@ -125,55 +125,55 @@ struct JSONParser: ~Copyable {
         self.count = count
     }
 
-    mutating func document() throws(JSONError) -> JSON {
+    mutating func parseDocument() throws(JSONError) -> JSON {
         skipSpace()
-        let value = try value()
+        let value = try parseValue()
         skipSpace()
-        guard at == count else { throw unexpected("after top-level value") }
+        guard position == count else { throw unexpected("after top-level value") }
         return value
     }
 
     /// Parses the first value of the input, which may contain more. `end` is the offset after that value.
-    mutating func first() throws(JSONError) -> (value: JSON, end: Int) {
+    mutating func parseFirstValue() throws(JSONError) -> (value: JSON, end: Int) {
         skipSpace()
-        let value = try value()
-        return (value, at)
+        let value = try parseValue()
+        return (value, position)
     }
 
-    private mutating func value() throws(JSONError) -> JSON {
-        guard at < count else { throw end() }
-        switch bytes[at] {
-        case UInt8(ascii: "{"): return try object()
-        case UInt8(ascii: "["): return try array()
-        case UInt8(ascii: "\""): return .string(try string())
-        case UInt8(ascii: "t"): return try literal("true", .bool(true))
-        case UInt8(ascii: "f"): return try literal("false", .bool(false))
-        case UInt8(ascii: "n"): return try literal("null", .null)
-        case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): return try number()
+    private mutating func parseValue() throws(JSONError) -> JSON {
+        guard position < count else { throw unexpectedEnd() }
+        switch bytes[position] {
+        case UInt8(ascii: "{"): return try parseObject()
+        case UInt8(ascii: "["): return try parseArray()
+        case UInt8(ascii: "\""): return .string(try parseString())
+        case UInt8(ascii: "t"): return try parseLiteral("true", .bool(true))
+        case UInt8(ascii: "f"): return try parseLiteral("false", .bool(false))
+        case UInt8(ascii: "n"): return try parseLiteral("null", .null)
+        case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): return try parseNumber()
         default: throw unexpected("looking for beginning of value")
         }
     }
 
-    private mutating func object() throws(JSONError) -> JSON {
+    private mutating func parseObject() throws(JSONError) -> JSON {
         try enter()
         let base = members.count
         let keyBase = keySpans.count
         skipSpace()
-        if at < count && bytes[at] == UInt8(ascii: "}") {
+        if position < count && bytes[position] == UInt8(ascii: "}") {
             leave()
             return .object([:])
         }
         while true {
-            try member()
+            try parseMember()
             skipSpace()
-            guard at < count else { throw end() }
-            if bytes[at] == UInt8(ascii: ",") {
-                at += 1
+            guard position < count else { throw unexpectedEnd() }
+            if bytes[position] == UInt8(ascii: ",") {
+                position += 1
                 skipSpace()
-            } else if bytes[at] == UInt8(ascii: "}") {
+            } else if bytes[position] == UInt8(ascii: "}") {
                 leave()
                 let taken = members.take(from: base)
-                let unique = hasDuplicates(from: keyBase) ? uniqued(taken, keyBase) : taken
+                let unique = mayHaveDuplicates(from: keyBase) ? uniqued(taken, keyBase) : taken
                 keySpans.removeLast(keySpans.count - keyBase)
                 return .object(JSONObject(uniqueMembers: unique))
             } else {
@@ -182,62 +182,63 @@ struct JSONParser: ~Copyable {
         }
     }
 
-    private mutating func member() throws(JSONError) {
-        guard at < count else { throw end() }
-        guard bytes[at] == UInt8(ascii: "\"") else { throw unexpected("looking for beginning of object key string") }
-        let start = at
-        let key = try string()
-        keySpans.append(KeySpan(start: start + 1, count: at - start - 2, isEscaped: at - start - 2 != key.utf8.count))
+    private mutating func parseMember() throws(JSONError) {
+        guard position < count else { throw unexpectedEnd() }
+        guard bytes[position] == UInt8(ascii: "\"") else { throw unexpected("looking for beginning of object key string") }
+        let start = position
+        let key = try parseString()
+        let rawLength = position - start - 2  // without the quotes
+        keySpans.append(KeySpan(start: start + 1, count: rawLength, isEscaped: rawLength != key.utf8.count))
         skipSpace()
-        guard at < count else { throw end() }
-        guard bytes[at] == UInt8(ascii: ":") else { throw unexpected("after object key") }
-        at += 1
+        guard position < count else { throw unexpectedEnd() }
+        guard bytes[position] == UInt8(ascii: ":") else { throw unexpected("after object key") }
+        position += 1
         skipSpace()
-        let value = try value()
+        let value = try parseValue()
         members.append(JSONObject.Member(key: key, value: value))
     }
 
     /// Merges members with the same key, and records the duplicates.
     private mutating func uniqued(_ members: [JSONObject.Member], _ keyBase: Int) -> [JSONObject.Member] {
         guard Set(members.lazy.map(\.key)).count < members.count else { return members }
-        var places: [String: Int] = [:]
-        for (index, member) in members.enumerated() where places.updateValue(index, forKey: member.key) != nil {
+        var indexByKey: [String: Int] = [:]
+        for (index, member) in members.enumerated() where indexByKey.updateValue(index, forKey: member.key) != nil {
             if duplicates.count < Self.duplicatesMax { duplicates.append(keySpans[keyBase + index].start - 1) }
         }
-        return Self.joined([members])
+        return Self.mergeObjects([members])
     }
 
-    /// Merges objects into one; the values of a repeated key are combined by `decoded`. Each member is visited once per
-    /// level, however often its key repeats.
-    private static func joined(_ objects: [[JSONObject.Member]]) -> [JSONObject.Member] {
-        var places: [String: Int] = [:]
+    /// Merges objects into one; the values of a repeated key are combined by `mergeValues`. Each member is visited once
+    /// per level, however often its key repeats.
+    private static func mergeObjects(_ objects: [[JSONObject.Member]]) -> [JSONObject.Member] {
+        var indexByKey: [String: Int] = [:]
         var groups: [(key: String, values: [JSON])] = []
         for member in objects.joined() {
-            if let place = places[member.key] {
-                groups[place].values.append(member.value)
+            if let groupIndex = indexByKey[member.key] {
+                groups[groupIndex].values.append(member.value)
             } else {
-                places[member.key] = groups.count
+                indexByKey[member.key] = groups.count
                 groups.append((member.key, [member.value]))
             }
         }
-        return groups.map { JSONObject.Member(key: $0.key, value: decoded($0.values)) }
+        return groups.map { JSONObject.Member(key: $0.key, value: mergeValues($0.values)) }
     }
 
     /// Combines the values of a repeated key as Go's decoder does: consecutive objects are merged, and any other value
     /// replaces those before it.
-    private static func decoded(_ values: [JSON]) -> JSON {
+    private static func mergeValues(_ values: [JSON]) -> JSON {
         var objects: [[JSONObject.Member]] = []
         for value in values.reversed() {
             guard case .object(let object) = value else { break }
             objects.append(object.members)
         }
         if objects.count < 2 { return values.last ?? .null }
-        return .object(JSONObject(uniqueMembers: joined(objects.reversed())))
+        return .object(JSONObject(uniqueMembers: mergeObjects(objects.reversed())))
     }
 
     /// Whether the object may have duplicate keys, by comparing their raw bytes. With escaped keys or more than 32 keys
     /// it returns true, and leaves the decision to `uniqued`.
-    private func hasDuplicates(from base: Int) -> Bool {
+    private func mayHaveDuplicates(from base: Int) -> Bool {
         let spans = keySpans[base...]
         if spans.count > 32 || spans.contains(where: \.isEscaped) { return true }
         for right in spans.indices.dropFirst() {
@@ -249,22 +250,22 @@ struct JSONParser: ~Copyable {
         return false
     }
 
-    private mutating func array() throws(JSONError) -> JSON {
+    private mutating func parseArray() throws(JSONError) -> JSON {
         try enter()
         skipSpace()
-        if at < count && bytes[at] == UInt8(ascii: "]") {
+        if position < count && bytes[position] == UInt8(ascii: "]") {
             leave()
             return .array([])
         }
         let base = elements.count
         while true {
-            elements.append(try value())
+            elements.append(try parseValue())
             skipSpace()
-            guard at < count else { throw end() }
-            if bytes[at] == UInt8(ascii: ",") {
-                at += 1
+            guard position < count else { throw unexpectedEnd() }
+            if bytes[position] == UInt8(ascii: ",") {
+                position += 1
                 skipSpace()
-            } else if bytes[at] == UInt8(ascii: "]") {
+            } else if bytes[position] == UInt8(ascii: "]") {
                 leave()
                 return .array(elements.take(from: base))
             } else {
@@ -274,32 +275,32 @@ struct JSONParser: ~Copyable {
     }
 
     private mutating func enter() throws(JSONError) {
-        at += 1
+        position += 1
         depth += 1
-        guard depth <= JSON.depthMax else { throw JSONError(message: "exceeded max depth", offset: at) }
+        guard depth <= JSON.depthMax else { throw JSONError(message: "exceeded max depth", offset: position) }
     }
 
     private mutating func leave() {
-        at += 1
+        position += 1
         depth -= 1
     }
 
     @inline(__always)
     private mutating func skipSpace() {
-        while at < count {
-            let byte = bytes[at]
+        while position < count {
+            let byte = bytes[position]
             guard byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return }
-            at += 1
+            position += 1
         }
     }
 
-    private mutating func literal(_ text: StaticString, _ value: JSON) throws(JSONError) -> JSON {
+    private mutating func parseLiteral(_ text: StaticString, _ value: JSON) throws(JSONError) -> JSON {
         for i in 0..<text.utf8CodeUnitCount {
-            guard at < count else { throw end() }
-            guard bytes[at] == text.utf8Start[i] else {
-                throw unexpected("in literal \(text) (expecting \(Self.character(text.utf8Start[i])))")
+            guard position < count else { throw unexpectedEnd() }
+            guard bytes[position] == text.utf8Start[i] else {
+                throw unexpected("in literal \(text) (expecting \(Self.quotedCharacter(text.utf8Start[i])))")
             }
-            at += 1
+            position += 1
         }
         return value
     }
@@ -307,27 +308,27 @@ struct JSONParser: ~Copyable {
 
 // Strings.
 extension JSONParser {
-    private mutating func string() throws(JSONError) -> String {
-        at += 1
-        let start = at
-        var high: UInt8 = 0
-        while at < count {
-            let byte = bytes[at]
+    private mutating func parseString() throws(JSONError) -> String {
+        position += 1
+        let start = position
+        var combinedBits: UInt8 = 0
+        while position < count {
+            let byte = bytes[position]
             if byte == UInt8(ascii: "\"") {
-                let text = try text(from: start, isASCII: high < 0x80)
-                at += 1
+                let text = try decodeString(from: start, isASCII: combinedBits < 0x80)
+                position += 1
                 return text
             }
-            if byte == UInt8(ascii: "\\") { return try escapedString(from: start) }
+            if byte == UInt8(ascii: "\\") { return try parseEscapedString(from: start) }
             if byte < 0x20 { throw unexpected("in string literal") }
-            high |= byte
-            at += 1
+            combinedBits |= byte
+            position += 1
         }
-        throw end()
+        throw unexpectedEnd()
     }
 
-    private func text(from start: Int, isASCII: Bool) throws(JSONError) -> String {
-        let slice = UnsafeBufferPointer(start: bytes + start, count: at - start)
+    private func decodeString(from start: Int, isASCII: Bool) throws(JSONError) -> String {
+        let slice = UnsafeBufferPointer(start: bytes + start, count: position - start)
         if isASCII { return String(decoding: slice, as: UTF8.self) }
         guard let text = String(validating: slice, as: UTF8.self) else {
             throw JSONError(message: "invalid UTF-8 in string literal", offset: start)
@@ -335,59 +336,59 @@ extension JSONParser {
         return text
     }
 
-    private mutating func escapedString(from start: Int) throws(JSONError) -> String {
-        var buffer = [UInt8](UnsafeBufferPointer(start: bytes + start, count: at - start))
-        while at < count {
-            let byte = bytes[at]
+    private mutating func parseEscapedString(from start: Int) throws(JSONError) -> String {
+        var buffer = [UInt8](UnsafeBufferPointer(start: bytes + start, count: position - start))
+        while position < count {
+            let byte = bytes[position]
             if byte == UInt8(ascii: "\"") {
-                at += 1
+                position += 1
                 guard let text = String(validating: buffer, as: UTF8.self) else {
                     throw JSONError(message: "invalid UTF-8 in string literal", offset: start)
                 }
                 return text
             }
             if byte < 0x20 { throw unexpected("in string literal") }
-            at += 1
+            position += 1
             if byte == UInt8(ascii: "\\") {
-                try escape(into: &buffer)
+                try parseEscape(into: &buffer)
             } else {
                 buffer.append(byte)
             }
         }
-        throw end()
+        throw unexpectedEnd()
     }
 
-    private mutating func escape(into buffer: inout [UInt8]) throws(JSONError) {
-        guard at < count else { throw end() }
-        switch bytes[at] {
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): buffer.append(bytes[at])
-        case UInt8(ascii: "b"): buffer.append(8)
-        case UInt8(ascii: "f"): buffer.append(12)
-        case UInt8(ascii: "n"): buffer.append(10)
-        case UInt8(ascii: "r"): buffer.append(13)
-        case UInt8(ascii: "t"): buffer.append(9)
+    private mutating func parseEscape(into buffer: inout [UInt8]) throws(JSONError) {
+        guard position < count else { throw unexpectedEnd() }
+        switch bytes[position] {
+        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): buffer.append(bytes[position])
+        case UInt8(ascii: "b"): buffer.append(0x08)  // backspace
+        case UInt8(ascii: "f"): buffer.append(0x0C)  // form feed
+        case UInt8(ascii: "n"): buffer.append(UInt8(ascii: "\n"))
+        case UInt8(ascii: "r"): buffer.append(UInt8(ascii: "\r"))
+        case UInt8(ascii: "t"): buffer.append(UInt8(ascii: "\t"))
         case UInt8(ascii: "u"):
-            at += 1
-            try unicodeEscape(into: &buffer)
+            position += 1
+            try parseUnicodeEscape(into: &buffer)
             return
         default: throw unexpected("in string escape code")
         }
-        at += 1
+        position += 1
     }
 
     /// Reads the digits after `\u`. A lone surrogate becomes U+FFFD, as in Go.
-    private mutating func unicodeEscape(into buffer: inout [UInt8]) throws(JSONError) {
+    private mutating func parseUnicodeEscape(into buffer: inout [UInt8]) throws(JSONError) {
         var code = try fourHexDigits()
-        if (0xD800..<0xDC00).contains(code), at + 1 < count, bytes[at] == UInt8(ascii: "\\"),
-            bytes[at + 1] == UInt8(ascii: "u")
+        if (0xD800..<0xDC00).contains(code), position + 1 < count, bytes[position] == UInt8(ascii: "\\"),
+            bytes[position + 1] == UInt8(ascii: "u")
         {
-            let resume = at
-            at += 2
+            let afterFirstEscape = position
+            position += 2
             let low = try fourHexDigits()
             if (0xDC00..<0xE000).contains(low) {
-                code = 0x10000 + (code - 0xD800) << 10 + (low - 0xDC00)
+                code = 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00)
             } else {
-                at = resume
+                position = afterFirstEscape
             }
         }
         let scalar = Unicode.Scalar(code) ?? "\u{FFFD}"
@@ -397,12 +398,12 @@ extension JSONParser {
     private mutating func fourHexDigits() throws(JSONError) -> UInt32 {
         var code: UInt32 = 0
         for _ in 0..<4 {
-            guard at < count else { throw end() }
-            guard let digit = Character(Unicode.Scalar(bytes[at])).hexDigitValue, bytes[at] < 0x80 else {
+            guard position < count else { throw unexpectedEnd() }
+            guard let digit = Character(Unicode.Scalar(bytes[position])).hexDigitValue, bytes[position] < 0x80 else {
                 throw unexpected("in \\u hexadecimal character escape")
             }
             code = code << 4 | UInt32(digit)
-            at += 1
+            position += 1
         }
         return code
     }
@@ -410,31 +411,31 @@ extension JSONParser {
 
 // Numbers and errors.
 extension JSONParser {
-    private mutating func number() throws(JSONError) -> JSON {
-        let start = at
-        let isNegative = bytes[at] == UInt8(ascii: "-")
-        if isNegative { at += 1 }
-        guard at < count else { throw end() }
-        guard isDigit(at) else { throw unexpected("in numeric literal") }
+    private mutating func parseNumber() throws(JSONError) -> JSON {
+        let start = position
+        let isNegative = bytes[position] == UInt8(ascii: "-")
+        if isNegative { position += 1 }
+        guard position < count else { throw unexpectedEnd() }
+        guard isDigit(position) else { throw unexpected("in numeric literal") }
         var magnitude: UInt64 = 0
         var isExact = true
-        if bytes[at] == UInt8(ascii: "0") {
-            at += 1
+        if bytes[position] == UInt8(ascii: "0") {
+            position += 1
         } else {
-            while at < count, isDigit(at) {
-                let (product, over) = magnitude.multipliedReportingOverflow(by: 10)
-                let (sum, carry) = product.addingReportingOverflow(UInt64(bytes[at] &- UInt8(ascii: "0")))
-                if over || carry { isExact = false }
+            while position < count, isDigit(position) {
+                let (product, overflow) = magnitude.multipliedReportingOverflow(by: 10)
+                let (sum, carry) = product.addingReportingOverflow(UInt64(bytes[position] &- UInt8(ascii: "0")))
+                if overflow || carry { isExact = false }
                 magnitude = sum
-                at += 1
+                position += 1
             }
         }
-        let isWhole = try fraction()
+        let isWhole = try skipFractionAndExponent()
         if isWhole && isExact {
             if !isNegative, let value = Int64(exactly: magnitude) { return .int(value) }
             if isNegative, magnitude <= UInt64(Int64.max) + 1 { return .int(Int64(truncatingIfNeeded: 0 &- magnitude)) }
         }
-        let text = String(decoding: UnsafeBufferPointer(start: bytes + start, count: at - start), as: UTF8.self)
+        let text = String(decoding: UnsafeBufferPointer(start: bytes + start, count: position - start), as: UTF8.self)
         guard let value = Double(text), value.isFinite else {
             throw JSONError(
                 message: "json: cannot unmarshal number \(text) into Go value of type float64", offset: start)
@@ -443,39 +444,40 @@ extension JSONParser {
     }
 
     /// Reads a number's fraction and exponent. Returns true if it has neither.
-    private mutating func fraction() throws(JSONError) -> Bool {
+    private mutating func skipFractionAndExponent() throws(JSONError) -> Bool {
         var isWhole = true
-        if at < count, bytes[at] == UInt8(ascii: ".") {
+        if position < count, bytes[position] == UInt8(ascii: ".") {
             isWhole = false
-            at += 1
-            try digits("after decimal point in numeric literal")
+            position += 1
+            try skipDigits("after decimal point in numeric literal")
         }
-        if at < count, bytes[at] | 0x20 == UInt8(ascii: "e") {
+        if position < count, bytes[position] | 0x20 == UInt8(ascii: "e") {
             isWhole = false
-            at += 1
-            if at < count, bytes[at] == UInt8(ascii: "+") || bytes[at] == UInt8(ascii: "-") { at += 1 }
-            try digits("in exponent of numeric literal")
+            position += 1
+            if position < count, bytes[position] == UInt8(ascii: "+") || bytes[position] == UInt8(ascii: "-") { position += 1 }
+            try skipDigits("in exponent of numeric literal")
         }
         return isWhole
     }
 
-    private mutating func digits(_ context: String) throws(JSONError) {
-        guard at < count else { throw end() }
-        guard isDigit(at) else { throw unexpected(context) }
-        while at < count, isDigit(at) { at += 1 }
+    private mutating func skipDigits(_ context: String) throws(JSONError) {
+        guard position < count else { throw unexpectedEnd() }
+        guard isDigit(position) else { throw unexpected(context) }
+        while position < count, isDigit(position) { position += 1 }
     }
 
     @inline(__always)
     private func isDigit(_ index: Int) -> Bool { bytes[index] &- UInt8(ascii: "0") < 10 }
 
-    private func end() -> JSONError { JSONError(message: "unexpected end of JSON input", offset: count) }
+    private func unexpectedEnd() -> JSONError { JSONError(message: "unexpected end of JSON input", offset: count) }
 
     private func unexpected(_ context: String) -> JSONError {
-        guard at < count else { return end() }
-        return JSONError(message: "invalid character \(Self.character(bytes[at])) \(context)", offset: at)
+        guard position < count else { return unexpectedEnd() }
+        let character = Self.quotedCharacter(bytes[position])
+        return JSONError(message: "invalid character \(character) \(context)", offset: position)
     }
 
-    private static func character(_ byte: UInt8) -> String {
+    private static func quotedCharacter(_ byte: UInt8) -> String {
         switch byte {
         case UInt8(ascii: "'"): "'\\''"
         case UInt8(ascii: "\""): "'\"'"

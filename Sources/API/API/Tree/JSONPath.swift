@@ -19,20 +19,20 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     private struct Comparison: Sendable, Hashable {
-        enum Sign: String {
-            case equal = "==", different = "!=", less = "<", greater = ">", atMost = "<=", atLeast = ">="
+        enum Operator: String {
+            case equal = "==", notEqual = "!=", less = "<", greater = ">", lessOrEqual = "<=", greaterOrEqual = ">="
         }
-        var sign: Sign
+        var comparisonOperator: Operator
         var operand: JSON
 
         func holds(for value: JSON) -> Bool {
-            switch sign {
+            switch comparisonOperator {
             case .equal: value == operand
-            case .different: value != operand
+            case .notEqual: value != operand
             case .less: Self.precedes(value, operand)
             case .greater: Self.precedes(operand, value)
-            case .atMost: value == operand || Self.precedes(value, operand)
-            case .atLeast: value == operand || Self.precedes(operand, value)
+            case .lessOrEqual: value == operand || Self.precedes(value, operand)
+            case .greaterOrEqual: value == operand || Self.precedes(operand, value)
             }
         }
 
@@ -53,13 +53,13 @@ package struct JSONPath: Sendable, Hashable {
 
     /// Parses a path; nil if it is invalid or unsupported.
     package init?(_ text: String) {
-        guard let steps = Self.steps(text[...], isInFilter: false) else { return nil }
+        guard let steps = Self.parseSteps(text[...], isInFilter: false) else { return nil }
         self.steps = steps
     }
 
     /// Parses a path into steps. To bound the cost of evaluation, a path may have only one `..`, and the path inside a
     /// filter may have no `..`, union or further filter.
-    private static func steps(_ text: Substring, isInFilter: Bool) -> [Step]? {
+    private static func parseSteps(_ text: Substring, isInFilter: Bool) -> [Step]? {
         var steps: [Step] = []
         var rest = text
         while let first = rest.first {
@@ -74,11 +74,11 @@ package struct JSONPath: Sendable, Hashable {
                 steps.append(.all)
             } else if first == "." {
                 rest = rest.dropFirst()
-                let name = Self.name(&rest)
+                let name = Self.takeName(&rest)
                 if !name.isEmpty { steps.append(.name(name)) }
             } else {
-                guard first == "[", let inner = bracket(&rest) else { return nil }
-                guard let step = isInFilter ? choice(inner) : selection(inner) else { return nil }
+                guard first == "[", let inner = takeBracketed(&rest) else { return nil }
+                guard let step = isInFilter ? parseChoice(inner) : parseSelection(inner) else { return nil }
                 steps.append(step)
             }
         }
@@ -86,7 +86,7 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     /// Reads a member name, up to the next unescaped separator.
-    private static func name(_ rest: inout Substring) -> String {
+    private static func takeName(_ rest: inout Substring) -> String {
         var name = ""
         while let next = rest.first, next != ".", next != "[" {
             rest = rest.dropFirst()
@@ -101,7 +101,7 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     /// Removes a bracketed part from the start of `rest`, and returns the text between the brackets.
-    private static func bracket(_ rest: inout Substring) -> Substring? {
+    private static func takeBracketed(_ rest: inout Substring) -> Substring? {
         var quote: Character?
         var depth = 0
         for index in rest.indices {
@@ -124,19 +124,19 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     /// Parses the text between brackets: a filter, a single choice, or a comma-separated union of choices.
-    private static func selection(_ text: Substring) -> Step? {
-        if text.hasPrefix("?(") && text.hasSuffix(")") { return filter(text.dropFirst(2).dropLast()) }
+    private static func parseSelection(_ text: Substring) -> Step? {
+        if text.hasPrefix("?(") && text.hasSuffix(")") { return parseFilter(text.dropFirst(2).dropLast()) }
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
-        let choices = parts.compactMap { choice(trimmed($0)) }
+        let choices = parts.compactMap { parseChoice(trimmed($0)) }
         guard choices.count == parts.count, choices.count <= stepsMax else { return nil }
         return choices.count == 1 ? choices[0] : .union(choices)
     }
 
     /// Parses a single choice: `*`, an index, a quoted member name, or a slice `start:end:stride`.
-    private static func choice(_ text: Substring) -> Step? {
+    private static func parseChoice(_ text: Substring) -> Step? {
         if text == "*" { return .all }
         if let number = Int(text) { return .index(number) }
-        if let name = quoted(text) { return .name(name.filter { $0 != "\\" }) }
+        if let name = unquoted(text) { return .name(name.filter { $0 != "\\" }) }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard (2...3).contains(parts.count), parts.allSatisfy({ $0.isEmpty || Int($0) != nil }) else { return nil }
         let stride = parts.count == 3 ? Int(parts[2]) ?? 1 : 1
@@ -149,7 +149,7 @@ package struct JSONPath: Sendable, Hashable {
         return rest
     }
 
-    private static func quoted(_ text: Substring) -> String? {
+    private static func unquoted(_ text: Substring) -> String? {
         guard text.count >= 2, let quote = text.first, quote == "'" || quote == "\"", text.last == quote else {
             return nil
         }
@@ -157,17 +157,17 @@ package struct JSONPath: Sendable, Hashable {
     }
 
     /// Parses the inside of `?(...)`: a path that begins with `@`, optionally followed by an operator and a literal.
-    private static func filter(_ text: Substring) -> Step? {
+    private static func parseFilter(_ text: Substring) -> Step? {
         let left = text.prefix { !"!<>=".contains($0) }
         let path = trimmed(left)
-        guard path.first == "@", let steps = steps(path.dropFirst(), isInFilter: true) else { return nil }
+        guard path.first == "@", let steps = parseSteps(path.dropFirst(), isInFilter: true) else { return nil }
         if left.endIndex == text.endIndex { return .filter(steps, nil) }
-        let signs = text[left.endIndex...].prefix { "!<>=".contains($0) }
-        guard let sign = Comparison.Sign(rawValue: String(signs)) else { return nil }
-        let right = trimmed(text[signs.endIndex...])
+        let operatorText = text[left.endIndex...].prefix { "!<>=".contains($0) }
+        guard let comparisonOperator = Comparison.Operator(rawValue: String(operatorText)) else { return nil }
+        let right = trimmed(text[operatorText.endIndex...])
         do {
-            let operand = try quoted(right).map(JSON.string) ?? JSON.parse(String(right))
-            return .filter(steps, Comparison(sign: sign, operand: operand))
+            let operand = try unquoted(right).map(JSON.string) ?? JSON.parse(String(right))
+            return .filter(steps, Comparison(comparisonOperator: comparisonOperator, operand: operand))
         } catch {
             return nil
         }
@@ -177,26 +177,26 @@ package struct JSONPath: Sendable, Hashable {
     package func values(in object: JSON) -> [JSON] { Self.values(at: steps, in: object) }
 
     private static func values(at steps: [Step], in object: JSON) -> [JSON] {
-        steps.reduce([object]) { found, step in
+        steps.reduce([object]) { matches, step in
             var next: [JSON] = []
-            for value in found where next.count < valuesMax { next += take(step, from: value) }
+            for value in matches where next.count < valuesMax { next += select(step, from: value) }
             return next.count > valuesMax ? Array(next.prefix(valuesMax)) : next
         }
     }
 
     /// Returns the values that one step selects from `value`.
-    private static func take(_ step: Step, from value: JSON) -> [JSON] {
+    private static func select(_ step: Step, from value: JSON) -> [JSON] {
         switch step {
         case .name(let name): return value[name].map { [$0] } ?? []
         case .index(let index): return value[index < 0 ? value.elements.count + index : index].map { [$0] } ?? []
-        case .slice(let start, let end, let distance):
+        case .slice(let start, let end, let stride):
             let all = value.elements
             let bounds = [start ?? 0, end ?? all.count].map { $0 < 0 ? all.count + $0 : $0 }
             guard bounds[0] >= 0, bounds[0] < bounds[1], bounds[1] <= all.count else { return [] }
-            return (bounds[0]..<bounds[1]).filter { ($0 - bounds[0]).isMultiple(of: distance) }.map { all[$0] }
+            return (bounds[0]..<bounds[1]).filter { ($0 - bounds[0]).isMultiple(of: stride) }.map { all[$0] }
         case .all: return value.array ?? value.object?.map(\.value) ?? []
-        case .descent: return descent(from: value)
-        case .union(let choices): return choices.flatMap { take($0, from: value).prefix(valuesMax) }
+        case .descent: return descendants(from: value)
+        case .union(let choices): return choices.flatMap { select($0, from: value).prefix(valuesMax) }
         case .filter(let path, let comparison):
             return value.elements.filter { element in
                 values(at: path, in: element).contains { comparison?.holds(for: $0) ?? true }
@@ -204,13 +204,13 @@ package struct JSONPath: Sendable, Hashable {
         }
     }
 
-    private static func descent(from value: JSON) -> [JSON] {
-        var found: [JSON] = []
-        var open = [value]
-        while found.count < valuesMax, let next = open.popLast() {
-            found.append(next)
-            open += take(.all, from: next).reversed()
+    private static func descendants(from value: JSON) -> [JSON] {
+        var matches: [JSON] = []
+        var pending = [value]
+        while matches.count < valuesMax, let next = pending.popLast() {
+            matches.append(next)
+            pending += select(.all, from: next).reversed()
         }
-        return found
+        return matches
     }
 }

@@ -6,7 +6,7 @@ extension JSON {
     package func write(into out: inout [UInt8]) {
         switch self {
         case .null: out.append(contentsOf: StaticBytes.null)
-        case .bool(let value): out.append(contentsOf: value ? StaticBytes.yes : StaticBytes.no)
+        case .bool(let value): out.append(contentsOf: value ? StaticBytes.trueText : StaticBytes.falseText)
         case .int(let value): JSONWriter.write(value, into: &out)
         case .double(let value): JSONWriter.write(value, into: &out)
         case .string(let value): JSONWriter.write(value, into: &out)
@@ -28,9 +28,9 @@ extension JSON {
 
 private enum StaticBytes {
     static let null = Array("null".utf8)
-    static let yes = Array("true".utf8)
-    static let no = Array("false".utf8)
-    static let hex = Array("0123456789abcdef".utf8)
+    static let trueText = Array("true".utf8)
+    static let falseText = Array("false".utf8)
+    static let hexDigits = Array("0123456789abcdef".utf8)
 }
 
 package enum JSONWriter {
@@ -63,19 +63,20 @@ package enum JSONWriter {
             out.append(UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: value))
             return
         }
+        // An Int64 has at most 19 digits and a sign. They are written from the end.
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
             var magnitude = value.magnitude
-            var at = 20
+            var position = 20
             repeat {
-                at -= 1
-                digits[at] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: magnitude % 10)
+                position -= 1
+                digits[position] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: magnitude % 10)
                 magnitude /= 10
             } while magnitude > 0
             if value < 0 {
-                at -= 1
-                digits[at] = UInt8(ascii: "-")
+                position -= 1
+                digits[position] = UInt8(ascii: "-")
             }
-            out.append(contentsOf: digits[at...])
+            out.append(contentsOf: digits[position...])
         }
     }
 
@@ -111,14 +112,14 @@ package enum JSONWriter {
         text.withUTF8 { bytes in
             out.append(UInt8(ascii: "\""))
             var start = 0
-            var at = 0
-            while at < bytes.count {
-                if isSpecial(bytes[at]) && (bytes[at] != 0xE2 || isLineSeparator(bytes, at)) {
-                    out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<at]))
-                    at += escape(bytes, at, into: &out)
-                    start = at
+            var position = 0
+            while position < bytes.count {
+                if mayNeedEscape(bytes[position]) && (bytes[position] != 0xE2 || isLineSeparator(bytes, position)) {
+                    out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<position]))
+                    position += writeEscape(bytes, position, into: &out)
+                    start = position
                 } else {
-                    at += 1
+                    position += 1
                 }
             }
             out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start...]))
@@ -128,18 +129,21 @@ package enum JSONWriter {
 
     /// Whether a byte may need an escape; 0xE2 begins U+2028 and U+2029.
     @inline(__always)
-    private static func isSpecial(_ byte: UInt8) -> Bool {
-        if byte > 0x5C { return byte == 0xE2 }
-        if byte > 0x3E { return byte == 0x5C }
-        return byte < 0x20 || byte == 0x22 || byte == 0x26 || byte == 0x3C || byte == 0x3E
+    private static func mayNeedEscape(_ byte: UInt8) -> Bool {
+        if byte > UInt8(ascii: "\\") { return byte == 0xE2 }
+        if byte > UInt8(ascii: ">") { return byte == UInt8(ascii: "\\") }
+        if byte < 0x20 { return true }
+        return byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "&") || byte == UInt8(ascii: "<")
+            || byte == UInt8(ascii: ">")
     }
 
+    /// Whether the 0xE2 at `i` begins U+2028 or U+2029, which are E2 80 A8 and E2 80 A9 in UTF-8.
     private static func isLineSeparator(_ bytes: UnsafeBufferPointer<UInt8>, _ i: Int) -> Bool {
         i + 2 < bytes.count && bytes[i + 1] == 0x80 && bytes[i + 2] & 0xFE == 0xA8
     }
 
     /// Writes the escape of the byte at `i`; returns how many bytes it stands for.
-    private static func escape(_ bytes: UnsafeBufferPointer<UInt8>, _ i: Int, into out: inout [UInt8]) -> Int {
+    private static func writeEscape(_ bytes: UnsafeBufferPointer<UInt8>, _ i: Int, into out: inout [UInt8]) -> Int {
         out.append(UInt8(ascii: "\\"))
         switch bytes[i] {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"): out.append(bytes[i])
@@ -149,11 +153,13 @@ package enum JSONWriter {
         case 12: out.append(UInt8(ascii: "f"))
         case 13: out.append(UInt8(ascii: "r"))
         case 0xE2:
-            out.append(contentsOf: [UInt8(ascii: "u"), 0x32, 0x30, 0x32, StaticBytes.hex[Int(bytes[i + 2] & 0x0F)]])
+            // `u202` and the last digit, 8 or 9.
+            out.append(contentsOf: [UInt8(ascii: "u"), 0x32, 0x30, 0x32, StaticBytes.hexDigits[Int(bytes[i + 2] & 0x0F)]])
             return 3
         default:
+            // `u00` and two hexadecimal digits.
             out.append(contentsOf: [
-                UInt8(ascii: "u"), 0x30, 0x30, StaticBytes.hex[Int(bytes[i] >> 4)], StaticBytes.hex[Int(bytes[i] & 15)]
+                UInt8(ascii: "u"), 0x30, 0x30, StaticBytes.hexDigits[Int(bytes[i] >> 4)], StaticBytes.hexDigits[Int(bytes[i] & 15)]
             ])
         }
         return 1

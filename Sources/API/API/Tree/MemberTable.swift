@@ -6,49 +6,49 @@ package struct MemberTable {
     /// Up to this many members, a linear search is cheaper than hashing.
     static let unindexedMembersMax = 16
     /// The number of linear searches before a large object is indexed, so that a patch of one label needs no index.
-    static let searchesMax = 8
+    static let linearSearchesMax = 8
 
     private var members: [JSONObject.Member]
     /// The position of each key; valid once `isIndexed` is set.
-    private var places: [String: Int] = [:]
+    private var positions: [String: Int] = [:]
     private var isIndexed = false
-    private var searches = 0
+    private var linearSearchCount = 0
     /// The positions of members that were removed after indexing.
-    private var gaps: Set<Int> = []
+    private var removedPositions: Set<Int> = []
 
     package init(_ object: JSONObject = JSONObject()) { members = object.members }
 
     /// The object with all changes.
     package var object: JSONObject {
-        if gaps.isEmpty { return JSONObject(uniqueMembers: members) }
-        return JSONObject(uniqueMembers: members.indices.filter { !gaps.contains($0) }.map { members[$0] })
+        if removedPositions.isEmpty { return JSONObject(uniqueMembers: members) }
+        return JSONObject(uniqueMembers: members.indices.filter { !removedPositions.contains($0) }.map { members[$0] })
     }
 
-    private mutating func place(of key: String) -> Int? {
-        if isIndexed { return places[key] }
+    private mutating func position(of key: String) -> Int? {
+        if isIndexed { return positions[key] }
         if members.count > Self.unindexedMembersMax {
-            searches += 1
-            if searches > Self.searchesMax {
-                index()
-                return places[key]
+            linearSearchCount += 1
+            if linearSearchCount > Self.linearSearchesMax {
+                buildIndex()
+                return positions[key]
             }
         }
         return members.firstIndex { $0.key == key }
     }
 
-    private mutating func index() {
-        places.reserveCapacity(members.count)
-        for (place, member) in members.enumerated() { places[member.key] = place }
+    private mutating func buildIndex() {
+        positions.reserveCapacity(members.count)
+        for (index, member) in members.enumerated() { positions[member.key] = index }
         isIndexed = true
     }
 
     /// The value of `key`; assigning nil removes the member, assigning to an unknown key appends it.
     package subscript(key: String) -> JSON? {
-        mutating get { place(of: key).map { members[$0].value } }
+        mutating get { position(of: key).map { members[$0].value } }
         set {
-            switch (place(of: key), newValue) {
-            case (let place?, let value?): members[place].value = value
-            case (let place?, nil): remove(place)
+            switch (position(of: key), newValue) {
+            case (let index?, let value?): members[index].value = value
+            case (let index?, nil): remove(index)
             case (nil, let value?): append(JSONObject.Member(key: key, value: value))
             case (nil, nil): break
             }
@@ -56,37 +56,37 @@ package struct MemberTable {
     }
 
     private mutating func append(_ member: JSONObject.Member) {
-        if isIndexed { places[member.key] = members.count }
+        if isIndexed { positions[member.key] = members.count }
         members.append(member)
     }
 
-    private mutating func remove(_ place: Int) {
+    private mutating func remove(_ index: Int) {
         guard isIndexed else {
-            members.remove(at: place)
+            members.remove(at: index)
             return
         }
-        places[members[place].key] = nil
-        members[place].value = .null
-        gaps.insert(place)
+        positions[members[index].key] = nil
+        members[index].value = .null
+        removedPositions.insert(index)
     }
 }
 
 /// Finds the position of a value in a list: by linear search in a short list, by hashing in a long one.
-package struct ValuePlaces {
+package struct ValueIndex {
     private var values: [JSON]
-    private var places: [JSON: Int] = [:]
+    private var positions: [JSON: Int] = [:]
     private let isIndexed: Bool
 
     package init(_ values: [JSON]) {
         self.values = values
         isIndexed = values.count > MemberTable.unindexedMembersMax
         guard isIndexed else { return }
-        places.reserveCapacity(values.count)
-        for (place, value) in values.enumerated() where places[value] == nil { places[value] = place }
+        positions.reserveCapacity(values.count)
+        for (index, value) in values.enumerated() where positions[value] == nil { positions[value] = index }
     }
 
     /// The position of the first equal value.
-    package func first(_ value: JSON) -> Int? { isIndexed ? places[value] : values.firstIndex(of: value) }
+    package func firstIndex(of value: JSON) -> Int? { isIndexed ? positions[value] : values.firstIndex(of: value) }
 
-    package func contains(_ value: JSON) -> Bool { first(value) != nil }
+    package func contains(_ value: JSON) -> Bool { firstIndex(of: value) != nil }
 }

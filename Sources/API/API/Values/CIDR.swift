@@ -42,7 +42,7 @@ package struct CIDR: Sendable, Hashable {
     package var prefix: Int { Int(length) }
     package var isV4: Bool { address.isV4 }
     package var family: IPFamily { address.family }
-    package var isOneAddress: Bool { hostBits == 0 }
+    package var isSingleAddress: Bool { hostBits == 0 }
     private var hostBits: Int { family.bits - prefix }
 
     /// The number of addresses in the range, or `UInt64.max` if there are more.

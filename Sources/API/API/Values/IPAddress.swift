@@ -22,8 +22,8 @@ package struct IPAddress: Sendable, Hashable {
     package init?(_ family: IPFamily, number: UInt128) {
         if family == .v6 {
             self.init(v6: number)
-        } else if let short = UInt32(exactly: number) {
-            self.init(v4: short)
+        } else if let number32 = UInt32(exactly: number) {
+            self.init(v4: number32)
         } else {
             return nil
         }
@@ -60,13 +60,15 @@ package struct IPAddress: Sendable, Hashable {
     package var isLoopback: Bool { family.loopback.contains(self) }
     package var isLinkLocal: Bool { family.linkLocal.contains(self) }
     package var isMulticast: Bool { family.multicast.contains(self) }
+    /// Whether the address is in 224.0.0.0/24, or an IPv6 multicast address with scope 2 such as ff02::1.
     package var isLinkLocalMulticast: Bool {
-        isV4 ? low >> 8 == 0xe0_0000 : high >> 56 == 0xff && high >> 48 & 0xf == 2
+        isV4 ? low >> 8 == 0xe0_0000 : (high >> 56 == 0xff && (high >> 48) & 0xf == 2)
     }
 
     /// The address with all but its first `length` bits cleared.
     func masked(_ length: Int) -> IPAddress {
         func mask(_ bits: Int) -> UInt64 { bits <= 0 ? 0 : ~0 << UInt64(64 - min(bits, 64)) }
+        // An IPv4 address is the last 32 of the 128 bits.
         let bits = length + (isV4 ? 96 : 0)
         return IPAddress(high: high & mask(bits), low: low & mask(bits - 64), isV4: isV4)
     }
@@ -82,9 +84,9 @@ extension IPAddress: Comparable {
 // Parsing.
 extension IPAddress {
     private init?(text: some Collection<UInt8>) {
-        if let number = Self.v4(text) {
+        if let number = Self.parseV4(text) {
             self.init(v4: number)
-        } else if let number = Self.v6(text) {
+        } else if let number = Self.parseV6(text) {
             // `::ffff:1.2.3.4` is the IPv4 address.
             let isMapped = number >> 32 == 0xffff
             if isMapped { self.init(v4: UInt32(truncatingIfNeeded: number)) } else { self.init(v6: number) }
@@ -93,35 +95,35 @@ extension IPAddress {
         }
     }
 
-    private static func v4(_ text: some Collection<UInt8>) -> UInt32? {
+    private static func parseV4(_ text: some Collection<UInt8>) -> UInt32? {
         var value: UInt32 = 0
-        var (part, digits, parts) = (UInt32(0), 0, 1)
+        var (octet, digits, octetCount) = (UInt32(0), 0, 1)
         for byte in text {
             if byte.isDigit {
-                guard digits == 0 || part != 0 else { return nil }
-                part = part * 10 + UInt32(byte - 48)
+                guard digits == 0 || octet != 0 else { return nil }
+                octet = octet * 10 + UInt32(byte - UInt8(ascii: "0"))
                 digits += 1
-                guard part <= 255 else { return nil }
+                guard octet <= 255 else { return nil }
             } else {
-                guard byte == UInt8(ascii: "."), digits > 0, parts < 4 else { return nil }
-                value = value << 8 | part
-                (part, digits, parts) = (0, 0, parts + 1)
+                guard byte == UInt8(ascii: "."), digits > 0, octetCount < 4 else { return nil }
+                value = value << 8 | octet
+                (octet, digits, octetCount) = (0, 0, octetCount + 1)
             }
         }
-        return digits > 0 && parts == 4 ? value << 8 | part : nil
+        return digits > 0 && octetCount == 4 ? value << 8 | octet : nil
     }
 
     /// Parses eight groups of hexadecimal digits. `::` stands for one or more groups of zeros. The last two groups may
     /// be written as an IPv4 address.
-    private static func v6(_ text: some Collection<UInt8>) -> UInt128? {
+    private static func parseV6(_ text: some Collection<UInt8>) -> UInt128? {
         let colon = UInt8(ascii: ":")
         var (value, count) = (UInt128(0), 0)
         // The number of groups before `::`.
-        var gap: Int?
+        var groupsBeforeGap: Int?
         var rest = text[...]
         if rest.first == colon {
             guard rest.dropFirst().first == colon else { return nil }
-            (gap, rest) = (0, rest.dropFirst(2))
+            (groupsBeforeGap, rest) = (0, rest.dropFirst(2))
         }
         while let first = rest.first {
             guard count < 8 else { return nil }
@@ -134,7 +136,7 @@ extension IPAddress {
                 next = rest.first
             }
             if next == UInt8(ascii: ".") {
-                guard count <= 6, let last = v4(start) else { return nil }
+                guard count <= 6, let last = parseV4(start) else { return nil }
                 (value, count) = (value << 32 | UInt128(last), count + 2)
                 break
             }
@@ -144,15 +146,15 @@ extension IPAddress {
             rest = rest.dropFirst()
             guard next == colon, !rest.isEmpty else { return nil }
             if rest.first == colon {
-                guard gap == nil else { return nil }
-                (gap, rest) = (count, rest.dropFirst())
+                guard groupsBeforeGap == nil else { return nil }
+                (groupsBeforeGap, rest) = (count, rest.dropFirst())
             }
         }
-        guard let gap else { return count == 8 ? value : nil }
+        guard let groupsBeforeGap else { return count == 8 ? value : nil }
         guard count < 8 else { return nil }
         // Keep the groups after `::` in place, and shift the groups before it up over the missing ones.
-        let behind = UInt128(1) << UInt128(16 * (count - gap)) - 1
-        return (value & ~behind) << UInt128(16 * (8 - count)) | value & behind
+        let afterGapMask = (UInt128(1) << UInt128(16 * (count - groupsBeforeGap))) - 1
+        return ((value & ~afterGapMask) << UInt128(16 * (8 - count))) | (value & afterGapMask)
     }
 }
 
@@ -164,26 +166,26 @@ extension IPAddress: CustomStringConvertible {
     }
 
     private var v6Text: String {
-        func group(_ at: Int) -> UInt64 { (at < 4 ? high : low) >> UInt64(48 - at % 4 * 16) & 0xffff }
+        func group(_ index: Int) -> UInt64 { (index < 4 ? high : low) >> UInt64(48 - index % 4 * 16) & 0xffff }
         // The longest run of zero groups becomes `::`, but a single zero group is written out. `9..<9` means no run.
-        var zeros = 0..<1
+        var zeroRun = 0..<1
         var start = 0
-        for at in 0...8 where at == 8 || group(at) != 0 {
-            if at - start > zeros.count { zeros = start..<at }
-            start = at + 1
+        for index in 0...8 where index == 8 || group(index) != 0 {
+            if index - start > zeroRun.count { zeroRun = start..<index }
+            start = index + 1
         }
-        if zeros.count == 1 { zeros = 9..<9 }
+        if zeroRun.count == 1 { zeroRun = 9..<9 }
         var text = ""
-        var at = 0
-        while at < 8 {
-            if at == zeros.lowerBound {
+        var index = 0
+        while index < 8 {
+            if index == zeroRun.lowerBound {
                 text += "::"
-                at = zeros.upperBound
+                index = zeroRun.upperBound
                 continue
             }
-            if at > 0 && at != zeros.upperBound { text += ":" }
-            text += String(group(at), radix: 16)
-            at += 1
+            if index > 0 && index != zeroRun.upperBound { text += ":" }
+            text += String(group(index), radix: 16)
+            index += 1
         }
         return text
     }
@@ -191,8 +193,9 @@ extension IPAddress: CustomStringConvertible {
 
 extension UInt8 {
     fileprivate var hexDigit: UInt8? {
-        if isDigit { return self - 48 }
-        let letter = self | 0x20
-        return letter >= 97 && letter <= 102 ? letter - 87 : nil
+        if isDigit { return self - UInt8(ascii: "0") }
+        let letter = self | 0x20  // lower case
+        guard letter >= UInt8(ascii: "a"), letter <= UInt8(ascii: "f") else { return nil }
+        return letter - UInt8(ascii: "a") + 10
     }
 }

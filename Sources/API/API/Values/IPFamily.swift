@@ -9,14 +9,16 @@ package enum IPFamily: String, Sendable, Hashable, CaseIterable {
     /// The length of an address in bits.
     package var bits: Int { self == .v4 ? 32 : 128 }
 
-    /// The loopback range.
+    /// 127.0.0.0/8 or ::1/128.
     package var loopback: CIDR { range(v4: 0x7f00_0000, 8, v6: 1, 128) }
+    /// 169.254.0.0/16 or fe80::/10.
     package var linkLocal: CIDR { range(v4: 0xa9fe_0000, 16, v6: 0xfe80 << 112, 10) }
+    /// 224.0.0.0/4 or ff00::/8.
     package var multicast: CIDR { range(v4: 0xe000_0000, 4, v6: 0xff << 120, 8) }
 
-    private func range(v4: UInt32, _ shortPrefix: Int, v6: UInt128, _ longPrefix: Int) -> CIDR {
+    private func range(v4: UInt32, _ v4Prefix: Int, v6: UInt128, _ v6Prefix: Int) -> CIDR {
         self == .v4
-            ? CIDR(IPAddress(v4: v4), clamping: shortPrefix) : CIDR(IPAddress(v6: v6), clamping: longPrefix)
+            ? CIDR(IPAddress(v4: v4), clamping: v4Prefix) : CIDR(IPAddress(v6: v6), clamping: v6Prefix)
     }
 }
 

@@ -48,9 +48,9 @@ package struct ImageReference: Sendable, Hashable {
 
     private static func isRepository(_ name: Substring) -> Bool {
         let parts = name.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count > 1, isRegistry(parts[0]) || isPathPart(parts[0]) else { return false }
+        guard parts.count > 1, isRegistry(parts[0]) || isPathComponent(parts[0]) else { return false }
         let path = parts.dropFirst()
-        return path.allSatisfy(isPathPart) && path.reduce(path.count - 1) { $0 + $1.utf8.count } <= pathLengthMax
+        return path.allSatisfy(isPathComponent) && path.reduce(path.count - 1) { $0 + $1.utf8.count } <= pathLengthMax
     }
 
     private static func isRegistry(_ text: Substring) -> Bool {
@@ -58,34 +58,36 @@ package struct ImageReference: Sendable, Hashable {
             guard let end = text.firstIndex(of: "]") else { return false }
             let address = text[text.index(after: text.startIndex)..<end]
             return !address.isEmpty && address.allSatisfy { $0.isHexDigit || $0 == ":" }
-                && isPort(text[text.index(after: end)...])
+                && isOptionalPort(text[text.index(after: end)...])
         }
         let host = text.prefix { $0 != ":" }
-        return isPort(text[host.endIndex...])
+        return isOptionalPort(text[host.endIndex...])
             && host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { label in
                 label.utf8.first?.isAlphanumeric == true && label.utf8.last?.isAlphanumeric == true
                     && label.utf8.allSatisfy { $0.isAlphanumeric || $0 == UInt8(ascii: "-") }
             }
     }
 
-    private static func isPort(_ text: Substring) -> Bool {
+    private static func isOptionalPort(_ text: Substring) -> Bool {
         text.isEmpty || (text.hasPrefix(":") && text.utf8.count > 1 && text.utf8.dropFirst().allSatisfy(\.isDigit))
     }
 
     /// Whether the text is one component of a repository path: runs of lower-case letters and digits, separated by one
     /// dot, one or two underscores, or any number of dashes.
-    private static func isPathPart(_ text: Substring) -> Bool {
-        guard let first = text.utf8.first, let last = text.utf8.last, isPlain(first), isPlain(last) else {
+    private static func isPathComponent(_ text: Substring) -> Bool {
+        guard let first = text.utf8.first, let last = text.utf8.last, isLowerAlphanumeric(first), isLowerAlphanumeric(last) else {
             return false
         }
-        return text.utf8.split(whereSeparator: isPlain).allSatisfy { separator in
+        return text.utf8.split(whereSeparator: isLowerAlphanumeric).allSatisfy { separator in
             separator.elementsEqual(".".utf8) || separator.elementsEqual("_".utf8) || separator.elementsEqual("__".utf8)
                 || separator.allSatisfy { $0 == UInt8(ascii: "-") }
         }
     }
 
-    private static func isPlain(_ byte: UInt8) -> Bool { byte.isDigit || byte.isLowercase }
-    private static func isLowerHex(_ byte: UInt8) -> Bool { byte.isDigit || (UInt8(ascii: "a")...102).contains(byte) }
+    private static func isLowerAlphanumeric(_ byte: UInt8) -> Bool { byte.isDigit || byte.isLowercase }
+    private static func isLowerHex(_ byte: UInt8) -> Bool {
+        byte.isDigit || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(byte)
+    }
 
     private static func isTag(_ tag: Substring) -> Bool {
         guard let first = tag.utf8.first, tag.utf8.count <= tagLengthMax else { return false }

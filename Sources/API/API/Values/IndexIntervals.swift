@@ -10,8 +10,8 @@ package struct IndexIntervals: Sendable, Hashable {
     /// Parses the notation of the status. Indexes at or above `completions` are ignored.
     package init(_ text: String, below completions: Int64) {
         for part in text.split(separator: ",") {
-            let ends = part.split(separator: "-", omittingEmptySubsequences: false).map { Int64($0) }
-            guard let first = ends.first ?? nil, let last = ends.count > 1 ? ends[1] : first, first >= 0 else {
+            let bounds = part.split(separator: "-", omittingEmptySubsequences: false).map { Int64($0) }
+            guard let first = bounds.first ?? nil, let last = bounds.count > 1 ? bounds[1] : first, first >= 0 else {
                 continue
             }
             if first >= completions { break }
@@ -26,8 +26,8 @@ package struct IndexIntervals: Sendable, Hashable {
 
     private mutating func append(_ first: Int64, _ last: Int64) {
         guard first <= last else { return }
-        if let end = ranges.last, first <= end.upperBound + 1 {
-            if end.lowerBound <= first { ranges[ranges.count - 1] = end.lowerBound...max(last, end.upperBound) }
+        if let lastRange = ranges.last, first <= lastRange.upperBound + 1 {
+            if lastRange.lowerBound <= first { ranges[ranges.count - 1] = lastRange.lowerBound...max(last, lastRange.upperBound) }
         } else {
             ranges.append(first...last)
         }
@@ -60,27 +60,28 @@ package struct IndexIntervals: Sendable, Hashable {
     package func common(with other: IndexIntervals) -> Int64 {
         var count: Int64 = 0
         var (left, right) = (ranges[...], other.ranges[...])
-        while let one = left.first, let two = right.first {
-            let overlap = min(one.upperBound, two.upperBound) - max(one.lowerBound, two.lowerBound) + 1
+        while let leftRange = left.first, let rightRange = right.first {
+            let overlap = min(leftRange.upperBound, rightRange.upperBound) - max(leftRange.lowerBound, rightRange.lowerBound) + 1
             count += max(0, overlap)
-            if one.upperBound < two.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
+            if leftRange.upperBound < rightRange.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
         }
         return count
     }
 
     /// The first `limit` indexes below `completions` that are not in the set.
     package func missing(below completions: Int64, limit: Int) -> [Int64] {
-        var found: [Int64] = []
+        var missingIndexes: [Int64] = []
         var next: Int64 = 0
+        // A sentinel range at the end makes the loop visit the gap after the last real range.
         for range in ranges + [completions...max(completions, Int64.max - 1)] {
-            while next < min(range.lowerBound, completions) && found.count < limit {
-                found.append(next)
+            while next < min(range.lowerBound, completions) && missingIndexes.count < limit {
+                missingIndexes.append(next)
                 next += 1
             }
-            if found.count >= limit { break }
+            if missingIndexes.count >= limit { break }
             next = max(next, range.upperBound + 1)
         }
-        return found
+        return missingIndexes
     }
 
     /// The set in the notation of a Job's status.
@@ -96,10 +97,10 @@ extension IndexIntervals {
     /// The lowest index that is in both sets.
     package func firstCommon(with other: IndexIntervals) -> Int64? {
         var (left, right) = (ranges[...], other.ranges[...])
-        while let one = left.first, let two = right.first {
-            let low = max(one.lowerBound, two.lowerBound)
-            if low <= min(one.upperBound, two.upperBound) { return low }
-            if one.upperBound < two.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
+        while let leftRange = left.first, let rightRange = right.first {
+            let low = max(leftRange.lowerBound, rightRange.lowerBound)
+            if low <= min(leftRange.upperBound, rightRange.upperBound) { return low }
+            if leftRange.upperBound < rightRange.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
         }
         return nil
     }

@@ -3,10 +3,10 @@
 // signatures.
 
 package enum NameHash {
-    private static let start: [UInt32] = [
+    private static let initialState: [UInt32] = [
         0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19
     ]
-    private static let constants: [UInt32] = [
+    private static let roundConstants: [UInt32] = [
         0x428a_2f98, 0x7137_4491, 0xb5c0_fbcf, 0xe9b5_dba5, 0x3956_c25b, 0x59f1_11f1, 0x923f_82a4, 0xab1c_5ed5,
         0xd807_aa98, 0x1283_5b01, 0x2431_85be, 0x550c_7dc3, 0x72be_5d74, 0x80de_b1fe, 0x9bdc_06a7, 0xc19b_f174,
         0xe49b_69c1, 0xefbe_4786, 0x0fc1_9dc6, 0x240c_a1cc, 0x2de9_2c6f, 0x4a74_84aa, 0x5cb0_a9dc, 0x76f9_88da,
@@ -19,9 +19,9 @@ package enum NameHash {
 
     /// The hash of a text in hexadecimal digits.
     package static func hex(_ text: String) -> String {
-        var state = start
+        var state = initialState
         let bytes = padded(Array(text.utf8))
-        for offset in stride(from: 0, to: bytes.count, by: 64) { mix(bytes[offset..<offset + 64], into: &state) }
+        for offset in stride(from: 0, to: bytes.count, by: 64) { compress(bytes[offset..<offset + 64], into: &state) }
         return state.map { word in
             let digits = String(word, radix: 16)
             return String(repeating: "0", count: 8 - digits.count) + digits
@@ -40,27 +40,31 @@ package enum NameHash {
     }
 
     /// Rotates a word to the right.
-    private static func turned(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }
+    private static func rotatedRight(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }
 
-    private static func mix(_ block: ArraySlice<UInt8>, into state: inout [UInt32]) {
-        var words = stride(from: block.startIndex, to: block.endIndex, by: 4).map { i in
+    /// Processes one block of 64 bytes. The names follow FIPS 180-4 §6.2.2.
+    private static func compress(_ block: ArraySlice<UInt8>, into state: inout [UInt32]) {
+        var schedule = stride(from: block.startIndex, to: block.endIndex, by: 4).map { i in
             block[i..<i + 4].reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
         }
         for i in 16..<64 {
-            let (early, late) = (words[i - 15], words[i - 2])
-            let first = turned(early, 7) ^ turned(early, 18) ^ early >> 3
-            let second = turned(late, 17) ^ turned(late, 19) ^ late >> 10
-            words.append(words[i - 16] &+ first &+ words[i - 7] &+ second)
+            let (early, late) = (schedule[i - 15], schedule[i - 2])
+            let sigma0 = rotatedRight(early, 7) ^ rotatedRight(early, 18) ^ (early >> 3)
+            let sigma1 = rotatedRight(late, 17) ^ rotatedRight(late, 19) ^ (late >> 10)
+            schedule.append(schedule[i - 16] &+ sigma0 &+ schedule[i - 7] &+ sigma1)
         }
-        var s = state
+        var vars = state
         for i in 0..<64 {
-            let choice = s[4] & s[5] ^ ~s[4] & s[6]
-            let majority = s[0] & s[1] ^ s[0] & s[2] ^ s[1] & s[2]
-            let first =
-                s[7] &+ (turned(s[4], 6) ^ turned(s[4], 11) ^ turned(s[4], 25)) &+ choice &+ constants[i] &+ words[i]
-            let second = (turned(s[0], 2) ^ turned(s[0], 13) ^ turned(s[0], 22)) &+ majority
-            s = [first &+ second, s[0], s[1], s[2], s[3] &+ first, s[4], s[5], s[6]]
+            let (a, b, c, d) = (vars[0], vars[1], vars[2], vars[3])
+            let (e, f, g, h) = (vars[4], vars[5], vars[6], vars[7])
+            let choice = (e & f) ^ (~e & g)
+            let majority = (a & b) ^ (a & c) ^ (b & c)
+            let sum0 = rotatedRight(a, 2) ^ rotatedRight(a, 13) ^ rotatedRight(a, 22)
+            let sum1 = rotatedRight(e, 6) ^ rotatedRight(e, 11) ^ rotatedRight(e, 25)
+            let temp1 = h &+ sum1 &+ choice &+ roundConstants[i] &+ schedule[i]
+            let temp2 = sum0 &+ majority
+            vars = [temp1 &+ temp2, a, b, c, d &+ temp1, e, f, g]
         }
-        for i in state.indices { state[i] = state[i] &+ s[i] }
+        for i in state.indices { state[i] = state[i] &+ vars[i] }
     }
 }

@@ -3,11 +3,11 @@
 extension Names {
     /// Checks the name of an HTTP header in a probe or hook.
     package static func httpHeader(_ name: String) -> [String] {
-        let isGood = !name.isEmpty && name.utf8.allSatisfy { $0.isAlphanumeric || $0 == UInt8(ascii: "-") }
+        let isValid = !name.isEmpty && name.utf8.allSatisfy { $0.isAlphanumeric || $0 == UInt8(ascii: "-") }
         let message =
             "a valid HTTP header must consist of alphanumeric characters or '-' "
             + "(e.g. 'X-Header-Name', regex used for validation is '[-A-Za-z0-9]+')"
-        return isGood ? [] : [message]
+        return isValid ? [] : [message]
     }
 
     /// Checks a resolver's search domain: a DNS subdomain that may also contain underscores.
@@ -29,8 +29,8 @@ extension Names {
     private static func isSearchLabel(_ label: Substring.UTF8View) -> Bool {
         let rest = label.first == UInt8(ascii: "_") ? label.dropFirst() : label
         guard let first = rest.first, let last = rest.last else { return false }
-        let isEdge = { (byte: UInt8) in byte.isDigit || byte.isLowercase }
-        return isEdge(first) && isEdge(last) && rest.allSatisfy { isEdge($0) || "-_".utf8.contains($0) }
+        let isLowerAlphanumeric = { (byte: UInt8) in byte.isDigit || byte.isLowercase }
+        return isLowerAlphanumeric(first) && isLowerAlphanumeric(last) && rest.allSatisfy { isLowerAlphanumeric($0) || "-_".utf8.contains($0) }
     }
 
     /// Checks an IP address in a legacy field. Forms that upstream once accepted get its specific messages.
@@ -40,10 +40,10 @@ extension Names {
             return isMapped ? ["must not be an IPv4-mapped IPv6 address"] : []
         }
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        let isPadded =
+        let hasLeadingZeros =
             parts.count == 4
             && parts.allSatisfy { !$0.isEmpty && $0.utf8.count < 64 && $0.utf8.allSatisfy(\.isDigit) }
             && parts.allSatisfy { Int($0).map { $0 < 256 } ?? false }
-        return [isPadded ? "must not have leading 0s" : "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"]
+        return [hasLeadingZeros ? "must not have leading 0s" : "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"]
     }
 }

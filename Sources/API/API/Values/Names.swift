@@ -106,8 +106,8 @@ package enum Names {
     package static func configMapKey(_ key: String) -> [String] {
         var problems: [String] = []
         if key.utf8.count > subdomainLengthMax { problems.append(tooLong(subdomainLengthMax)) }
-        let isGood = !key.isEmpty && key.utf8.allSatisfy { $0.isAlphanumeric || "-_.".utf8.contains($0) }
-        if !isGood {
+        let isValid = !key.isEmpty && key.utf8.allSatisfy { $0.isAlphanumeric || "-_.".utf8.contains($0) }
+        if !isValid {
             let message =
                 "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or "
                 + "'KEY_NAME',  or "
@@ -123,8 +123,8 @@ package enum Names {
     }
 
     package static func environmentVariable(_ name: String) -> [String] {
-        let isGood = !name.isEmpty && name.utf8.allSatisfy { (0x20..<0x7F).contains($0) && $0 != UInt8(ascii: "=") }
-        return isGood
+        let isValid = !name.isEmpty && name.utf8.allSatisfy { (0x20..<0x7F).contains($0) && $0 != UInt8(ascii: "=") }
+        return isValid
             ? [] : ["a valid environment variable name must consist only of printable ASCII characters other than '='"]
     }
 
@@ -157,8 +157,8 @@ package enum Names {
 
     private static func isLabel(_ bytes: Substring.UTF8View) -> Bool {
         guard let first = bytes.first, let last = bytes.last else { return false }
-        let isEdge = { (byte: UInt8) in byte.isDigit || byte.isLowercase }
-        return isEdge(first) && isEdge(last) && bytes.allSatisfy { isEdge($0) || $0 == UInt8(ascii: "-") }
+        let isLowerAlphanumeric = { (byte: UInt8) in byte.isDigit || byte.isLowercase }
+        return isLowerAlphanumeric(first) && isLowerAlphanumeric(last) && bytes.allSatisfy { isLowerAlphanumeric($0) || $0 == UInt8(ascii: "-") }
     }
 
     private static func isQualifiedPart(_ text: String) -> Bool {

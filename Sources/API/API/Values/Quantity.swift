@@ -46,18 +46,18 @@ package struct Quantity: Sendable {
     }
 
     /// The amount, rounded up to an integer.
-    package var value: Int64 { Int64(clamping: ceiling(1_000_000_000)) }
+    package var value: Int64 { Int64(clamping: dividedRoundingUp(by: 1_000_000_000)) }
     /// The amount in thousandths, rounded up.
-    package var milliValue: Int64 { Int64(clamping: ceiling(1_000_000)) }
+    package var milliValue: Int64 { Int64(clamping: dividedRoundingUp(by: 1_000_000)) }
     /// The nearest double.
     package var double: Double { Double(nano) / 1e9 }
     package var isZero: Bool { nano == 0 }
     package var isNegative: Bool { nano < 0 }
     /// The quantity rounded up to thousandths, as defaulting does in resource lists.
-    package var roundedUpToMilli: Quantity { Quantity(nano: ceiling(1_000_000) * 1_000_000, format: format) }
+    package var roundedUpToMilli: Quantity { Quantity(nano: dividedRoundingUp(by: 1_000_000) * 1_000_000, format: format) }
     package var isWhole: Bool { nano % 1_000_000_000 == 0 }
 
-    private func ceiling(_ unit: Int128) -> Int128 {
+    private func dividedRoundingUp(by unit: Int128) -> Int128 {
         let quotient = nano / unit
         return nano % unit > 0 ? quotient + 1 : quotient
     }
@@ -89,23 +89,24 @@ package enum QuantityError: String, Error, Sendable {
 extension Quantity {
     package init(parsing text: String) throws(QuantityError) {
         let bytes = Array(text.utf8)
-        var at = 0
+        var position = 0
         var isNegative = false
         if let first = bytes.first, first == UInt8(ascii: "-") || first == UInt8(ascii: "+") {
             isNegative = first == UInt8(ascii: "-")
-            at = 1
+            position = 1
         }
         var digits: [UInt8] = []
-        while at < bytes.count, bytes[at].isDigit { at = Self.take(bytes, at, &digits) }
+        while position < bytes.count, bytes[position].isDigit { position = Self.appendDigit(bytes, position, &digits) }
         var fractionDigits = 0
-        if at < bytes.count, bytes[at] == UInt8(ascii: ".") {
-            at += 1
-            let whole = digits.count
-            while at < bytes.count, bytes[at].isDigit { at = Self.take(bytes, at, &digits) }
-            fractionDigits = digits.count - whole
+        if position < bytes.count, bytes[position] == UInt8(ascii: ".") {
+            position += 1
+            let wholeDigits = digits.count
+            while position < bytes.count, bytes[position].isDigit { position = Self.appendDigit(bytes, position, &digits) }
+            fractionDigits = digits.count - wholeDigits
         }
         guard !digits.isEmpty else { throw .format }
-        let suffix = try Self.suffix(bytes[at...])
+        let suffix = try Self.parseSuffix(bytes[position...])
+        // Further digits could overflow the multiplication by the binary factor.
         if suffix.format == .binary && fractionDigits > 15 {
             digits.removeLast(fractionDigits - 15)
             fractionDigits = 15
@@ -114,9 +115,10 @@ extension Quantity {
         self.init(nano: isNegative ? -magnitude : magnitude, format: suffix.format)
     }
 
-    private static func take(_ bytes: [UInt8], _ at: Int, _ digits: inout [UInt8]) -> Int {
-        digits.append(bytes[at] - UInt8(ascii: "0"))
-        return at + 1
+    /// Appends the value of the digit at `position`, and returns the next position.
+    private static func appendDigit(_ bytes: [UInt8], _ position: Int, _ digits: inout [UInt8]) -> Int {
+        digits.append(bytes[position] - UInt8(ascii: "0"))
+        return position + 1
     }
 
     private struct Suffix {
@@ -125,7 +127,7 @@ extension Quantity {
         var format: Format
     }
 
-    private static func suffix(_ bytes: ArraySlice<UInt8>) throws(QuantityError) -> Suffix {
+    private static func parseSuffix(_ bytes: ArraySlice<UInt8>) throws(QuantityError) -> Suffix {
         let letters = bytes.prefix { "eEinumkKMGTP".utf8.contains($0) }
         var rest = bytes[letters.endIndex...]
         var isSigned = false
@@ -141,17 +143,17 @@ extension Quantity {
             return Suffix(power: power, format: .exponent)
         }
         guard number.isEmpty else { throw .suffix }
-        if let power = decimals.first(where: { $0.name == name })?.power {
+        if let power = decimalSuffixes.first(where: { $0.name == name })?.power {
             return Suffix(power: power, format: .decimal)
         }
-        if let index = binaries.firstIndex(of: name) { return Suffix(power: index + 1, format: .binary) }
+        if let index = binarySuffixes.firstIndex(of: name) { return Suffix(power: index + 1, format: .binary) }
         throw .suffix
     }
 
-    private static let decimals: [(name: String, power: Int)] = [
+    private static let decimalSuffixes: [(name: String, power: Int)] = [
         ("", 0), ("n", -9), ("u", -6), ("m", -3), ("k", 3), ("M", 6), ("G", 9), ("T", 12), ("P", 15), ("E", 18)
     ]
-    private static let binaries = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
+    private static let binarySuffixes = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
 
     /// Returns the number in billionths, rounded up and limited to `nanoMax`. `digits` has all digits without the
     /// decimal point, and the last `fractionDigits` of them are the fraction.
@@ -163,33 +165,33 @@ extension Quantity {
         let factor: Int128 = suffix.format == .binary ? Int128(1) << (10 * suffix.power) : 1
         var power = 9 - fractionDigits + (suffix.format == .binary ? 0 : suffix.power)
         var value: Int128 = 0
-        var hasRest = false
+        var hasRemainder = false
         for (index, digit) in digits.enumerated() {
             // Digits below 1e-9 only decide the rounding. With a binary suffix they are kept, because the
             // multiplication can make them significant.
-            let isBelow = suffix.format != .binary && digits.count - index <= -power
-            if isBelow || value > nanoMax {
-                hasRest = hasRest || digit != 0
+            let isBelowNano = suffix.format != .binary && digits.count - index <= -power
+            if isBelowNano || value > nanoMax {
+                hasRemainder = hasRemainder || digit != 0
                 continue
             }
             value = value * 10 + Int128(digit)
         }
         if value > nanoMax { return nanoMax }
-        if suffix.format != .binary && power < 0 { return value + (hasRest ? 1 : 0) }
-        guard suffix.format == .binary else { return multiplied(value, power) + (hasRest ? 1 : 0) }
-        let (product, over) = value.multipliedReportingOverflow(by: factor)
-        if over { return nanoMax }
-        if power >= 0 { return multiplied(product, power) }
+        if suffix.format != .binary && power < 0 { return value + (hasRemainder ? 1 : 0) }
+        guard suffix.format == .binary else { return timesPowerOfTen(value, power) + (hasRemainder ? 1 : 0) }
+        let (product, overflow) = value.multipliedReportingOverflow(by: factor)
+        if overflow { return nanoMax }
+        if power >= 0 { return timesPowerOfTen(product, power) }
         var divided = product
         while power < 0 {
-            hasRest = hasRest || divided % 10 != 0
+            hasRemainder = hasRemainder || divided % 10 != 0
             divided /= 10
             power += 1
         }
-        return divided + (hasRest ? 1 : 0)
+        return divided + (hasRemainder ? 1 : 0)
     }
 
-    private static func multiplied(_ value: Int128, _ power: Int) -> Int128 {
+    private static func timesPowerOfTen(_ value: Int128, _ power: Int) -> Int128 {
         var value = value
         for _ in 0..<min(power, 60) {
             if value == 0 || value > nanoMax { break }
@@ -208,18 +210,18 @@ extension Quantity {
         switch format {
         case .binary where isWhole && !isSmall: return binaryText
         case .exponent: return decimalText { $0 == 0 ? "" : "e\($0)" }
-        default: return decimalText { power in Self.decimals.first { $0.power == power }?.name ?? "" }
+        default: return decimalText { power in Self.decimalSuffixes.first { $0.power == power }?.name ?? "" }
         }
     }
 
     private var binaryText: String {
         var value = nano / 1_000_000_000
         var power = 0
-        while power < Self.binaries.count, value % 1024 == 0 {
+        while power < Self.binarySuffixes.count, value % 1024 == 0 {
             value /= 1024
             power += 1
         }
-        return "\(value)\(power == 0 ? "" : Self.binaries[power - 1])"
+        return "\(value)\(power == 0 ? "" : Self.binarySuffixes[power - 1])"
     }
 
     private func decimalText(_ suffix: (Int) -> String) -> String {

@@ -3,17 +3,17 @@
 
 package enum StopSignal {
     package static let names: [String] = {
-        let plain = [
+        let standard = [
             "ABRT", "ALRM", "BUS", "CHLD", "CLD", "CONT", "FPE", "HUP", "ILL", "INT", "IO", "IOT", "KILL", "PIPE",
             "POLL", "PROF", "PWR", "QUIT", "SEGV", "STKFLT", "STOP", "SYS", "TERM", "TRAP", "TSTP", "TTIN", "TTOU",
             "URG", "USR1", "USR2", "VTALRM", "WINCH", "XCPU", "XFSZ", "RTMIN"
         ]
         let realTime = (1...15).map { "RTMIN+\($0)" } + (1...14).reversed().map { "RTMAX-\($0)" } + ["RTMAX"]
-        return (plain + realTime).map { "SIG" + $0 }
+        return (standard + realTime).map { "SIG" + $0 }
     }()
 
     /// The signals that a Windows container can get.
-    package static let ofWindows = ["SIGKILL", "SIGTERM"]
+    package static let windowsNames = ["SIGKILL", "SIGTERM"]
 
     package static func number(_ name: String) -> Int32? { names.firstIndex(of: name).map { Int32($0 + 1) } }
 

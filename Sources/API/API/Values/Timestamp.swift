@@ -6,14 +6,14 @@ import System
 package enum Timestamp {
     /// Formats a time as `2020-01-01T00:00:00Z`.
     package static func text(_ seconds: Double) -> String {
-        let (whole, _) = split(seconds)
-        return date(whole) + "Z"
+        let (whole, _) = secondsAndMicroseconds(seconds)
+        return dateTimeText(whole) + "Z"
     }
 
     /// Formats a time as `2020-01-01T00:00:00.000000Z`.
     package static func microText(_ seconds: Double) -> String {
-        let (whole, micro) = split(seconds)
-        return "\(date(whole)).\(padded(micro, 6))Z"
+        let (whole, micro) = secondsAndMicroseconds(seconds)
+        return "\(dateTimeText(whole)).\(padded(micro, 6))Z"
     }
 
     /// Parses an RFC 3339 time into seconds since 1970; nil if it is invalid.
@@ -34,62 +34,67 @@ package enum Timestamp {
     }
 
     static func parts(utf8 bytes: UnsafeBufferPointer<UInt8>) -> (seconds: Int64, nanoseconds: Int64)? {
-        // The bytes are ASCII: 45 is `-`, 58 is `:`, and 0x74 is `t`, which may also be upper case.
-        guard (20...40).contains(bytes.count), bytes[4] == 45, bytes[7] == 45, bytes[10] | 0x20 == 0x74,
-            bytes[13] == 58, bytes[16] == 58,
-            let year = number(bytes, 0..<4), let month = number(bytes, 5..<7), let day = number(bytes, 8..<10),
-            let hour = number(bytes, 11..<13), let minute = number(bytes, 14..<16), let second = number(bytes, 17..<19),
+        // The text begins like `2006-01-02T15:04:05`. Setting the bit 0x20 converts a letter to lower case.
+        let (dash, colon) = (UInt8(ascii: "-"), UInt8(ascii: ":"))
+        guard (20...40).contains(bytes.count), bytes[4] == dash, bytes[7] == dash, bytes[10] | 0x20 == UInt8(ascii: "t"),
+            bytes[13] == colon, bytes[16] == colon,
+            let year = parseDigits(bytes, 0..<4), let month = parseDigits(bytes, 5..<7), let day = parseDigits(bytes, 8..<10),
+            let hour = parseDigits(bytes, 11..<13), let minute = parseDigits(bytes, 14..<16), let second = parseDigits(bytes, 17..<19),
             (1...12).contains(month), (1...daysOfMonth(year, month)).contains(day), hour < 24, minute < 60, second < 60
         else { return nil }
-        var at = 19
-        guard let nanoseconds = fraction(bytes, &at), let offset = zone(bytes, at) else { return nil }
+        var position = 19
+        guard let nanoseconds = parseFraction(bytes, &position), let offset = parseZoneOffset(bytes, position) else { return nil }
         return (days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second - offset, nanoseconds)
     }
 
     /// Formats whole seconds since 1970, with six fractional digits if `microseconds` is given.
     package static func text(seconds: Int64, microseconds: Int64?) -> String {
-        microseconds.map { "\(date(seconds)).\(padded($0, 6))Z" } ?? date(seconds) + "Z"
+        microseconds.map { "\(dateTimeText(seconds)).\(padded($0, 6))Z" } ?? dateTimeText(seconds) + "Z"
     }
 
-    private static func split(_ seconds: Double) -> (Int64, Int64) {
+    /// Splits a time. One that is not finite or more than about 6,300 years from 1970 becomes 0.
+    private static func secondsAndMicroseconds(_ seconds: Double) -> (Int64, Int64) {
         guard seconds.isFinite, abs(seconds) < 2e11 else { return (0, 0) }
         let whole = seconds.rounded(.down)
         return (Int64(whole), min(999_999, Int64((seconds - whole) * 1e6)))
     }
 
-    private static func number(_ bytes: UnsafeBufferPointer<UInt8>, _ range: Range<Int>) -> Int64? {
+    private static func parseDigits(_ bytes: UnsafeBufferPointer<UInt8>, _ range: Range<Int>) -> Int64? {
         guard range.upperBound <= bytes.count else { return nil }
         var value: Int64 = 0
         for byte in bytes[range] {
             guard byte.isDigit else { return nil }
-            value = value * 10 + Int64(byte - 48)
+            value = value * 10 + Int64(byte - UInt8(ascii: "0"))
         }
         return value
     }
 
-    private static func fraction(_ bytes: UnsafeBufferPointer<UInt8>, _ at: inout Int) -> Int64? {
-        guard at < bytes.count, bytes[at] == 46 else { return 0 }
-        at += 1
+    /// Parses an optional fraction of a second into nanoseconds, and advances `position` over it.
+    private static func parseFraction(_ bytes: UnsafeBufferPointer<UInt8>, _ position: inout Int) -> Int64? {
+        guard position < bytes.count, bytes[position] == UInt8(ascii: ".") else { return 0 }
+        position += 1
         var value: Int64 = 0
         var scale: Int64 = 100_000_000
-        let start = at
-        while at < bytes.count, bytes[at].isDigit {
-            value += Int64(bytes[at] - 48) * scale
+        let start = position
+        while position < bytes.count, bytes[position].isDigit {
+            value += Int64(bytes[position] - UInt8(ascii: "0")) * scale
             scale /= 10
-            at += 1
+            position += 1
         }
-        return at > start ? value : nil
+        return position > start ? value : nil
     }
 
     /// Parses the zone suffix into seconds east of UTC.
-    private static func zone(_ bytes: UnsafeBufferPointer<UInt8>, _ at: Int) -> Int64? {
-        guard at < bytes.count else { return nil }
-        if bytes[at] | 0x20 == 0x7A { return at == bytes.count - 1 ? 0 : nil }
-        guard bytes[at] == 43 || bytes[at] == 45, bytes.count == at + 6, bytes[at + 3] == 58,
-            let hours = number(bytes, at + 1..<at + 3),
-            let minutes = number(bytes, at + 4..<at + 6), hours < 24, minutes < 60
+    private static func parseZoneOffset(_ bytes: UnsafeBufferPointer<UInt8>, _ position: Int) -> Int64? {
+        guard position < bytes.count else { return nil }
+        if bytes[position] | 0x20 == UInt8(ascii: "z") { return position == bytes.count - 1 ? 0 : nil }
+        let isEast = bytes[position] == UInt8(ascii: "+")
+        guard isEast || bytes[position] == UInt8(ascii: "-"), bytes.count == position + 6,
+            bytes[position + 3] == UInt8(ascii: ":"),
+            let hours = parseDigits(bytes, position + 1..<position + 3),
+            let minutes = parseDigits(bytes, position + 4..<position + 6), hours < 24, minutes < 60
         else { return nil }
-        return (hours * 3600 + minutes * 60) * (bytes[at] == 43 ? 1 : -1)
+        return (hours * 3600 + minutes * 60) * (isEast ? 1 : -1)
     }
 }
 
@@ -104,7 +109,8 @@ extension Timestamp {
         }
     }
 
-    /// The number of days since 1970-01-01. The calculation uses years that begin in March.
+    /// The number of days since 1970-01-01. The calculation uses years that begin in March, and eras of 400 years or
+    /// 146,097 days. From 0000-03-01 to 1970-01-01 there are 719,468 days.
     package static func days(_ year: Int64, _ month: Int64, _ day: Int64) -> Int64 {
         let shifted = month <= 2 ? year - 1 : year
         let era = (shifted >= 0 ? shifted : shifted - 399) / 400
@@ -128,7 +134,7 @@ extension Timestamp {
     /// The weekday of a day that is counted from 1970-01-01; 0 is Sunday.
     package static func weekday(_ days: Int64) -> Int64 { ((days + 4) % 7 + 7) % 7 }
 
-    private static func date(_ seconds: Int64) -> String {
+    private static func dateTimeText(_ seconds: Int64) -> String {
         let days = (seconds >= 0 ? seconds : seconds - 86_399) / 86_400
         let rest = seconds - days * 86_400
         let (year, month, day) = civil(days)
@@ -151,18 +157,18 @@ extension Timestamp {
         let (minutes, hours, days) = (total / 60, total / 3600, total / 86400)
         switch total {
         case ..<120: return "\(total)s"
-        case ..<600: return pair(minutes, "m", total % 60, "s")
-        case ..<10_800: return "\(minutes)m"
-        case ..<28_800: return pair(hours, "h", minutes % 60, "m")
-        case ..<172_800: return "\(hours)h"
-        case ..<691_200: return pair(days, "d", hours % 24, "h")
-        case ..<63_072_000: return "\(days)d"
-        case ..<252_288_000: return pair(days / 365, "y", days % 365, "d")
+        case ..<600: return twoUnits(minutes, "m", total % 60, "s")
+        case ..<10_800: return "\(minutes)m"  // below 3 hours
+        case ..<28_800: return twoUnits(hours, "h", minutes % 60, "m")  // below 8 hours
+        case ..<172_800: return "\(hours)h"  // below 2 days
+        case ..<691_200: return twoUnits(days, "d", hours % 24, "h")  // below 8 days
+        case ..<63_072_000: return "\(days)d"  // below 2 years
+        case ..<252_288_000: return twoUnits(days / 365, "y", days % 365, "d")  // below 8 years
         default: return "\(days / 365)y"
         }
     }
 
-    private static func pair(_ large: Int, _ largeUnit: String, _ small: Int, _ smallUnit: String) -> String {
+    private static func twoUnits(_ large: Int, _ largeUnit: String, _ small: Int, _ smallUnit: String) -> String {
         small == 0 ? "\(large)\(largeUnit)" : "\(large)\(largeUnit)\(small)\(smallUnit)"
     }
 

@@ -2,7 +2,8 @@
 // `omitempty`. When an object gets such a field, only its content counts as a change: `managedFields` gets no entry
 // `"."` for the field itself. The list is derived from the published types.
 
-enum AlwaysThere {
+enum AlwaysPresentFields {
+    /// Whether the Go struct named `type` always has this field. `TypedFields` needs it to compare objects.
     static func contains(_ field: String, of type: String) -> Bool {
         switch field {
         case "metadata", "status": true
@@ -11,6 +12,7 @@ enum AlwaysThere {
         }
     }
 
+    /// The field names by the name of the Go struct.
     private static let fields: [String: Set<String>] = [
         "Container": ["resources"], "ContainerStatus": ["lastState", "state"],
         "ContainerResourceMetricSource": ["target"], "ContainerResourceMetricStatus": ["current"],
