@@ -102,6 +102,10 @@ extension Parser {
             return quoted(tokens[at - 1])
         default:
             guard token.kind != .end, startsExpression(at + 1) else { throw mismatched(Self.expressionStart) }
+            // Skip the unexpected token and try again. Each retry recurses, so it counts towards the depth limit.
+            guard depth < CELLimits.depthMax else { throw mismatched(Self.expressionStart) }
+            depth += 1
+            defer { depth -= 1 }
             _ = unwanted(Self.expressionStart)
             at += 1
             return try primary(isSigned: isSigned)
