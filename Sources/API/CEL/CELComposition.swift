@@ -11,10 +11,10 @@ package struct CELComposition: Sendable {
 
     package init(_ environment: CELEnvironment) {
         self.environment = environment
-        declare()
+        updateEnvironment()
     }
 
-    private mutating func declare() {
+    private mutating func updateEnvironment() {
         environment = environment.declaring("variables", .object("kubernetes.variables", properties))
     }
 
@@ -23,13 +23,13 @@ package struct CELComposition: Sendable {
         let program = try environment.compile(text)
         programs[name] = program
         properties.append(CELSchema.Property(name: name, schema: CELSchema(type: program.type)))
-        declare()
+        updateEnvironment()
     }
 
     /// Declares a variable whose expression does not compile. Later expressions may name it, but reading it fails.
     package mutating func declareWithoutValue(_ name: String) {
         properties.append(CELSchema.Property(name: name, schema: .dynamic))
-        declare()
+        updateEnvironment()
     }
 
     /// Returns `other` with these variables declared, so that its expressions may read them too.
@@ -40,9 +40,9 @@ package struct CELComposition: Sendable {
     /// Returns the bindings of one request with `variables` added. Call it once per request and use the result for all
     /// expressions, because it caches the variables' values.
     package func bindings(_ bindings: [String: CELBinding]) -> [String: CELBinding] {
-        var all = bindings
-        all["variables"] = .value(.variables(CELVariables(programs, bindings)))
-        return all
+        var allBindings = bindings
+        allBindings["variables"] = .value(.variables(CELVariables(programs, bindings)))
+        return allBindings
     }
 }
 
@@ -53,7 +53,7 @@ package final class CELVariables: Sendable {
 
     private let programs: [String: CELProgram]
     private let bindings: [String: CELBinding]
-    private let known = Mutex<[String: Result<CELValue, CELFailure>]>([:])
+    private let cachedResults = Mutex<[String: Result<CELValue, CELFailure>]>([:])
 
     fileprivate init(_ programs: [String: CELProgram], _ bindings: [String: CELBinding]) {
         self.programs = programs
@@ -62,17 +62,17 @@ package final class CELVariables: Sendable {
 
     /// The value of a variable; nil if it does not exist. Its cost is charged to the evaluation that reads it first.
     func value(_ name: String, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
-        if let found = known.withLock({ $0[name] }) { return try found.get() }
+        if let cached = cachedResults.withLock({ $0[name] }) { return try cached.get() }
         guard let program = programs[name] else { return nil }
         guard frame.depth < Self.depthMax else { throw .interrupted }
-        var all = bindings
-        all["variables"] = .value(.variables(self))
-        let outcome = program.evaluate(all, costMax: CELLimits.callCostMax, depth: frame.depth + 1)
+        var allBindings = bindings
+        allBindings["variables"] = .value(.variables(self))
+        let outcome = program.evaluate(allBindings, costMax: CELLimits.callCostMax, depth: frame.depth + 1)
         frame.variablesCost += outcome.cost
         let result = outcome.result.mapError { failure in
             CELFailure("composited variable \(Go.quote(name)) fails to evaluate: \(failure.message)")
         }
-        known.withLock { $0[name] = result }
+        cachedResults.withLock { $0[name] = result }
         return try result.get()
     }
 }

@@ -11,25 +11,25 @@ package struct CELDevice: Sendable {
     package init(
         driver: String, allowsMultipleAllocations: Bool, attributes: JSON?, capacity: JSON?
     ) throws(CELFailure) {
-        var own: [(String, CELValue)] = []
+        var attributeValues: [(String, CELValue)] = []
         for member in attributes?.object?.members ?? [] {
-            do throws(CELFailure) { own.append((member.key, try Self.attribute(member.value))) } catch {
+            do throws(CELFailure) { attributeValues.append((member.key, try Self.attributeValue(member.value))) } catch {
                 throw CELFailure("attribute \(member.key): \(error.message)")
             }
         }
-        var amounts: [(String, CELValue)] = []
+        var capacityValues: [(String, CELValue)] = []
         for member in capacity?.object?.members ?? [] {
-            amounts.append((member.key, .quantity(Quantity(member.value["value"]) ?? .zero)))
+            capacityValues.append((member.key, .quantity(Quantity(member.value["value"]) ?? .zero)))
         }
         var device = CELEntries()
         try device.set(.string("driver"), .string(driver))
         try device.set(.string("allowMultipleAllocations"), .bool(allowsMultipleAllocations))
-        try device.set(.string("attributes"), Self.byDomain(own, driver))
-        try device.set(.string("capacity"), Self.byDomain(amounts, driver))
+        try device.set(.string("attributes"), Self.groupedByDomain(attributeValues, driver))
+        try device.set(.string("capacity"), Self.groupedByDomain(capacityValues, driver))
         value = .map(.entries(device))
     }
 
-    private static func attribute(_ value: JSON) throws(CELFailure) -> CELValue {
+    private static func attributeValue(_ value: JSON) throws(CELFailure) -> CELValue {
         if let number = value["int"]?.int { return .int(number) }
         if let flag = value["bool"]?.bool { return .bool(flag) }
         if let text = value["string"]?.string { return .string(text) }
@@ -41,7 +41,7 @@ package struct CELDevice: Sendable {
 
     /// Groups values by the domain in their names. Looking up a domain that the device does not have gives an empty
     /// map, so that an expression need not check for it.
-    private static func byDomain(_ values: [(String, CELValue)], _ driver: String) throws(CELFailure) -> CELValue {
+    private static func groupedByDomain(_ values: [(String, CELValue)], _ driver: String) throws(CELFailure) -> CELValue {
         var domains: [String: CELEntries] = [:]
         for (name, value) in values {
             let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
@@ -50,11 +50,11 @@ package struct CELDevice: Sendable {
             try entries.set(.string(id), value)
             domains[domain] = entries
         }
-        var all = CELEntries(fallback: .map(.entries(CELEntries())))
+        var result = CELEntries(defaultValue: .map(.entries(CELEntries())))
         for (domain, entries) in domains.sorted(by: { $0.key < $1.key }) {
-            try all.set(.string(domain), .map(.entries(entries)))
+            try result.set(.string(domain), .map(.entries(entries)))
         }
-        return .map(.entries(all))
+        return .map(.entries(result))
     }
 }
 
@@ -65,31 +65,33 @@ package struct CELDeviceSelector: Sendable {
     private let program: CELProgram
 
     /// The reason why a selector is invalid, worded as in Kubernetes.
-    package struct Flaw: Error, Sendable, Hashable {
+    package struct CompileError: Error, Sendable, Hashable {
         package let message: String
     }
 
     private static let environment: CELEnvironment = {
-        func domains(_ value: CELSchema) -> CELSchema { .map(.map(value, sizeMax: 32), sizeMax: 32) }
+        // The size limits are Kubernetes' and feed the cost estimate: at most 32 attributes or capacities, 64 bytes per
+        // attribute value, and 63 per driver name.
+        func mapByDomain(_ value: CELSchema) -> CELSchema { .map(.map(value, sizeMax: 32), sizeMax: 32) }
         let attribute = CELSchema(.dynamic, .dynamic, sizeMax: 64)
-        let amount = CELSchema(type: .object("kubernetes.Quantity"))
+        let quantity = CELSchema(type: .object("kubernetes.Quantity"))
         let device = CELSchema.object(
             "kubernetes.DRADevice",
             [
                 .init(name: "driver", schema: CELSchema(.string, .string, sizeMax: 63)),
                 .init(name: "allowMultipleAllocations", schema: .bool),
-                .init(name: "attributes", schema: domains(attribute)),
-                .init(name: "capacity", schema: domains(amount))
+                .init(name: "attributes", schema: mapByDomain(attribute)),
+                .init(name: "capacity", schema: mapByDomain(quantity))
             ])
         return CELEnvironment.kubernetes.extended(bindings: true).declaring("device", device)
     }()
 
-    package init(_ text: String) throws(Flaw) {
+    package init(_ text: String) throws(CompileError) {
         do throws(CELCompileError) { program = try Self.environment.compile(text) } catch {
-            throw Flaw(message: error.detail)
+            throw CompileError(message: error.detail)
         }
         guard program.type == .bool || program.type == .dynamic else {
-            throw Flaw(message: "must evaluate to bool or the unknown type, not \(program.type.declared)")
+            throw CompileError(message: "must evaluate to bool or the unknown type, not \(program.type.declaredName)")
         }
     }
 
@@ -101,7 +103,7 @@ package struct CELDeviceSelector: Sendable {
         switch outcome.result {
         case .success(.bool(let isMatch)): return (.success(isMatch), outcome.cost)
         case .success(let value):
-            let type = value.runtimeType.declared
+            let type = value.runtimeType.declaredName
             return (.failure(CELFailure("CEL result of type \(type) could not be converted to bool")), outcome.cost)
         case .failure(let failure): return (.failure(failure), outcome.cost)
         }

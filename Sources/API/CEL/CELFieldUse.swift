@@ -7,30 +7,30 @@ extension CELEnvironment {
     package static func fields(of variable: String, in text: String) throws(CELCompileError) -> Set<String> {
         var search = FieldSearch(variable: variable)
         search.visit(try Parser.parse(Source(text), Parser.Options()))
-        return search.found
+        return search.fields
     }
 }
 
 private struct FieldSearch {
     let variable: String
-    var found: Set<String> = []
+    var fields: Set<String> = []
     /// The nodes that were visited. A macro may reference one node twice.
-    private var seen: Set<ObjectIdentifier> = []
+    private var visited: Set<ObjectIdentifier> = []
 
     init(variable: String) { self.variable = variable }
 
     mutating func visit(_ expression: Expression) {
-        guard seen.insert(ObjectIdentifier(expression)).inserted else { return }
+        guard visited.insert(ObjectIdentifier(expression)).inserted else { return }
         switch expression.kind {
-        case .select(let operand, let field, _) where isVariable(operand): found.insert(field)
+        case .select(let operand, let field, _) where isVariable(operand): fields.insert(field)
         case .call(Operator.optionalSelect, _, let arguments):
             if arguments.count == 2, isVariable(arguments[0]), case .literal(.string(let field)) = arguments[1].kind {
-                found.insert(field)
+                fields.insert(field)
             }
         default: break
         }
         var children: [Expression] = []
-        Expression.eachChild(expression.kind) { children.append($0) }
+        Expression.forEachChild(expression.kind) { children.append($0) }
         for child in children { visit(child) }
     }
 

@@ -6,11 +6,12 @@ package struct CELProgram: Sendable {
     package let type: CELType
     /// The cost of one evaluation, estimated from the schemas.
     package let cost: CELCostRange
-    private let run: Step
+    private let run: Evaluator
+    /// The variables that the expression reads, each with its index in `Frame.slots`.
     private let variables: [(name: String, slot: Int)]
     private let slotCount: Int
 
-    init(type: CELType, cost: CELCostRange, run: @escaping Step, variables: [(name: String, slot: Int)], slotCount: Int)
+    init(type: CELType, cost: CELCostRange, run: @escaping Evaluator, variables: [(name: String, slot: Int)], slotCount: Int)
     {
         self.type = type
         self.cost = cost
@@ -30,6 +31,7 @@ package struct CELProgram: Sendable {
         evaluate(bindings, costMax: costMax, depth: 0)
     }
 
+    /// `depth` counts the evaluations of policy variables in which this one is nested.
     func evaluate(_ bindings: [String: CELBinding], costMax: UInt64, depth: Int) -> CELOutcome {
         var slots = [Frame.Slot](repeating: .pending, count: slotCount)
         for (name, slot) in variables { slots[slot] = bindings[name]?.slot ?? .missing(name) }
@@ -49,6 +51,7 @@ package enum CELBinding: Sendable {
     /// The binding for a variable that is declared as `CELSchema.optional`. Nil data gives an empty optional.
     package static func optional(_ data: JSON?, _ schema: CELSchema) -> CELBinding {
         guard let data else { return .value(.optional(nil)) }
+        // Invalid data is bound as it is, so that the error appears when the expression reads it.
         do { return .value(.optional(try CELValue.read(data, schema))) } catch { return .data(data, schema) }
     }
 

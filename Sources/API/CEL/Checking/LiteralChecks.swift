@@ -4,7 +4,7 @@
 struct LiteralChecks {
     private let environment: CELEnvironment
     private var problems: [Problem] = []
-    private var seen: Set<ObjectIdentifier> = []
+    private var visited: Set<ObjectIdentifier> = []
 
     static func check(
         _ expression: Expression, in environment: CELEnvironment, _ source: Source
@@ -20,12 +20,13 @@ struct LiteralChecks {
         problems.append(Problem(offset: expression.offset, message: message))
     }
 
+    /// `isWithinFormat`: the node is inside a call of `format`, whose argument list may mix types.
     private mutating func visit(_ expression: Expression, isWithinFormat: Bool) {
-        guard seen.insert(ObjectIdentifier(expression)).inserted else { return }
+        guard visited.insert(ObjectIdentifier(expression)).inserted else { return }
         var isWithinFormat = isWithinFormat
         switch expression.kind {
         case .call(let function, let target, let arguments):
-            if let first = arguments.first, case .literal(let value) = first.kind { check(function, value, first) }
+            if let first = arguments.first, case .literal(let value) = first.kind { checkLiteralArgument(function, value, first) }
             if function == "format", let target, case .literal(.string(let text)) = target.kind,
                 case .list(let elements) = arguments[0].kind
             {
@@ -33,16 +34,16 @@ struct LiteralChecks {
             }
             isWithinFormat = isWithinFormat || function == "format"
         case .list(let elements) where !isWithinFormat && !environment.allowsMixedLiterals:
-            checkSame(elements.map { ($0.value, $0.isOptional) }, stops: true)
+            checkSameType(elements.map { ($0.value, $0.isOptional) }, reportsOnlyFirst: true)
         case .map(let entries) where !isWithinFormat && !environment.allowsMixedLiterals:
-            checkSame(entries.map { ($0.key, false) }, stops: false)
-            checkSame(entries.map { ($0.value, $0.isOptional) }, stops: false)
+            checkSameType(entries.map { ($0.key, false) }, reportsOnlyFirst: false)
+            checkSameType(entries.map { ($0.value, $0.isOptional) }, reportsOnlyFirst: false)
         default: break
         }
-        Expression.eachChild(expression.kind) { visit($0, isWithinFormat: isWithinFormat) }
+        Expression.forEachChild(expression.kind) { visit($0, isWithinFormat: isWithinFormat) }
     }
 
-    private mutating func check(_ function: String, _ value: CELValue, _ argument: Expression) {
+    private mutating func checkLiteralArgument(_ function: String, _ value: CELValue, _ argument: Expression) {
         do throws(CELFailure) {
             switch (function, value) {
             case ("duration", _): _ = try Conversion.convert(value, to: .duration)
@@ -55,21 +56,22 @@ struct LiteralChecks {
         }
     }
 
-    /// Reports elements of a list or map literal whose type differs from the first one's. With `stops`, only the first
-    /// such element is reported.
-    private mutating func checkSame(_ parts: [(expression: Expression, isOptional: Bool)], stops: Bool) {
+    /// Reports elements of a list or map literal whose type differs from the first one's. With `reportsOnlyFirst`, only
+    /// the first such element is reported.
+    private mutating func checkSameType(_ parts: [(expression: Expression, isOptional: Bool)], reportsOnlyFirst: Bool) {
         let types = parts.map { part in
             let type = part.expression.type ?? .dynamic
             return part.isOptional ? type.unwrapped ?? type : type
         }
         for (part, type) in zip(parts, types) where type != types[0] {
             report("expected type '\(types[0])' but found '\(type)'", at: part.expression)
-            if stops { return }
+            if reportsOnlyFirst { return }
         }
     }
 
+    /// Checks that each clause of a format string, such as `%.2f`, has an argument of a suitable type.
     private mutating func checkFormat(_ text: String, _ arguments: [Expression], _ call: Expression) {
-        var next = 0
+        var argumentIndex = 0
         var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else { continue }
@@ -78,16 +80,16 @@ struct LiteralChecks {
                 continue
             }
             if rest.isEmpty { return report("unexpected end of string", at: call) }
-            guard next < arguments.count else { return report("index \(next) out of range", at: call) }
-            if rest.first == UInt8(ascii: ".") { rest = rest.dropFirst().drop { $0 &- 48 < 10 } }
+            guard argumentIndex < arguments.count else { return report("index \(argumentIndex) out of range", at: call) }
+            if rest.first == UInt8(ascii: ".") { rest = rest.dropFirst().drop { $0.isASCIIDigit } }
             guard let verb = rest.popFirst() else { return }
-            if let message = TextFormat.refusal(Unicode.Scalar(verb), arguments[next].type ?? .dynamic) {
-                return report(message, at: arguments[next])
+            if let message = StringFormat.typeErrorMessage(Unicode.Scalar(verb), arguments[argumentIndex].type ?? .dynamic) {
+                return report(message, at: arguments[argumentIndex])
             }
-            next += 1
+            argumentIndex += 1
         }
-        if next < arguments.count {
-            let message = "too many arguments supplied to string.format (expected \(next), got \(arguments.count))"
+        if argumentIndex < arguments.count {
+            let message = "too many arguments supplied to string.format (expected \(argumentIndex), got \(arguments.count))"
             report(message, at: call)
         }
     }

@@ -4,51 +4,54 @@
 struct Unifier {
     private var bindings: [Int: CELType] = [:]
     /// The binding before each change, to undo changes.
-    private var trail: [(variable: Int, before: CELType?)] = []
-    private var next = 0
+    private var undoLog: [(variable: Int, before: CELType?)] = []
+    private var nextVariable = 0
 
-    mutating func fresh() -> CELType {
-        next += 1
-        return .parameter(next - 1)
+    /// Returns a new, unbound type variable.
+    mutating func newVariable() -> CELType {
+        nextVariable += 1
+        return .parameter(nextVariable - 1)
     }
 
     /// Returns the overload's signature with fresh type variables in place of its type parameters.
     mutating func instantiate(_ overload: Overload) -> (parameters: [CELType], result: CELType) {
-        if overload.openTypes == 0 { return (overload.parameters, overload.result) }
-        let variables = (0..<overload.openTypes).map { _ in fresh() }
-        return (overload.parameters.map { Self.replace($0, variables) }, Self.replace(overload.result, variables))
+        if overload.typeParameterCount == 0 { return (overload.parameters, overload.result) }
+        let variables = (0..<overload.typeParameterCount).map { _ in newVariable() }
+        return (overload.parameters.map { Self.substitute($0, variables) }, Self.substitute(overload.result, variables))
     }
 
-    private static func replace(_ type: CELType, _ variables: [CELType]) -> CELType {
+    private static func substitute(_ type: CELType, _ variables: [CELType]) -> CELType {
         if case .parameter(let number) = type { return variables[number] }
-        return type.mapParameters { replace($0, variables) }
+        return type.mapParameters { substitute($0, variables) }
     }
 
     /// Whether `source` is assignable to `target`. If so, binds the type variables involved.
-    mutating func assign(_ source: CELType, to target: CELType) -> Bool { attempt { $0.fits(source, target) } }
+    mutating func assign(_ source: CELType, to target: CELType) -> Bool { attempt { $0.unify(source, target) } }
 
     mutating func assign(_ sources: [CELType], to targets: [CELType]) -> Bool {
         sources.count == targets.count
-            && attempt { unifier in zip(sources, targets).allSatisfy { unifier.fits($0, $1) } }
+            && attempt { unifier in zip(sources, targets).allSatisfy { unifier.unify($0, $1) } }
     }
 
+    /// Runs `body`, and undoes its bindings if it returns false.
     private mutating func attempt(_ body: (inout Unifier) -> Bool) -> Bool {
-        let mark = trail.count
+        let undoMark = undoLog.count
         if body(&self) { return true }
-        while trail.count > mark, let change = trail.popLast() { bindings[change.variable] = change.before }
+        while undoLog.count > undoMark, let change = undoLog.popLast() { bindings[change.variable] = change.before }
         return false
     }
 
     private mutating func bind(_ variable: Int, _ type: CELType) {
-        trail.append((variable, bindings[variable]))
+        undoLog.append((variable, bindings[variable]))
         bindings[variable] = type
     }
 
-    private mutating func fits(_ source: CELType, _ target: CELType) -> Bool {
+    /// Matches two types and binds their type variables. A failure may leave bindings, so call it within `attempt`.
+    private mutating func unify(_ source: CELType, _ target: CELType) -> Bool {
         if case .parameter(let variable) = target {
-            let known = bindings[variable] != nil
+            let wasBound = bindings[variable] != nil
             if resolve(variable, with: source) { return true }
-            if known { return false }
+            if wasBound { return false }
         }
         if case .parameter(let variable) = source { return resolve(variable, with: target) }
         if source.isDynamicOrError || target.isDynamicOrError { return true }
@@ -58,7 +61,7 @@ struct Unifier {
         case (.list, .list), (.map, .map), (.opaque, .opaque):
             let (left, right) = (source.parameters, target.parameters)
             guard source.name == target.name, left.count == right.count else { return false }
-            for (left, right) in zip(left, right) where !fits(left, right) { return false }
+            for (left, right) in zip(left, right) where !unify(left, right) { return false }
             return true
         default: return source == target
         }
@@ -75,11 +78,11 @@ struct Unifier {
     /// two.
     private mutating func resolve(_ variable: Int, with type: CELType) -> Bool {
         if type == .parameter(variable) { return true }
-        if let known = bindings[variable] {
-            if known == type { return true }
-            guard fits(type, known) else { return false }
-            let general = Self.isAtLeastAsGeneral(type, known) ? type : known
-            if !occurs(variable, in: general) { bind(variable, general) }
+        if let bound = bindings[variable] {
+            if bound == type { return true }
+            guard unify(type, bound) else { return false }
+            let moreGeneral = Self.isAtLeastAsGeneral(type, bound) ? type : bound
+            if !occurs(variable, in: moreGeneral) { bind(variable, moreGeneral) }
             return true
         }
         if occurs(variable, in: type) { return false }
@@ -87,6 +90,7 @@ struct Unifier {
         return true
     }
 
+    /// The occurs check: a variable must not be bound to a type that contains it, which would be infinite.
     private func occurs(_ variable: Int, in type: CELType) -> Bool {
         if case .parameter(let other) = type {
             return other == variable || bindings[other].map { occurs(variable, in: $0) } ?? false
@@ -100,9 +104,9 @@ struct Unifier {
         if right == .dynamic { return false }
         if case .parameter = right { return false }
         if case (.type, .type) = (left, right) { return true }
-        let (inner, other) = (left.parameters, right.parameters)
-        guard left.name == right.name, inner.count == other.count else { return false }
-        return zip(inner, other).allSatisfy(isAtLeastAsGeneral)
+        let (leftParameters, rightParameters) = (left.parameters, right.parameters)
+        guard left.name == right.name, leftParameters.count == rightParameters.count else { return false }
+        return zip(leftParameters, rightParameters).allSatisfy(isAtLeastAsGeneral)
     }
 
     /// Returns the type with all known bindings substituted. With `isFinal`, unbound type variables become `dyn`.

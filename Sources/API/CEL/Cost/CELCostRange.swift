@@ -15,13 +15,13 @@ package struct CELCostRange: Sendable, Hashable {
     static let unknown = CELCostRange(0, .max)
 
     private static func sum(_ a: UInt64, _ b: UInt64) -> UInt64 {
-        let (sum, isOver) = a.addingReportingOverflow(b)
-        return isOver ? .max : sum
+        let (sum, didOverflow) = a.addingReportingOverflow(b)
+        return didOverflow ? .max : sum
     }
 
     private static func product(_ a: UInt64, _ b: UInt64) -> UInt64 {
-        let (product, isOver) = a.multipliedReportingOverflow(by: b)
-        return isOver ? .max : product
+        let (product, didOverflow) = a.multipliedReportingOverflow(by: b)
+        return didOverflow ? .max : product
     }
 
     /// The product, rounded up; it saturates instead of overflowing.

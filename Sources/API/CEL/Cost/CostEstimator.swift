@@ -52,9 +52,10 @@ struct CostEstimator {
     }
 
     let environment: CELEnvironment
+    // The results so far, by syntax node.
     private var paths: [ObjectIdentifier: Path] = [:]
     private var sizes: [ObjectIdentifier: Size] = [:]
-    private var entries: [ObjectIdentifier: EntrySize] = [:]
+    private var entrySizes: [ObjectIdentifier: EntrySize] = [:]
     private var costs: [ObjectIdentifier: CELCostRange] = [:]
     private var locals: [Local] = []
 
@@ -67,48 +68,49 @@ struct CostEstimator {
 
     /// Estimates the cost of an expression. The result is cached, because a macro may reference one node twice.
     mutating func cost(_ expression: Expression) -> CELCostRange {
-        if let known = costs[ObjectIdentifier(expression)] { return known }
-        let cost = compute(expression)
+        if let cached = costs[ObjectIdentifier(expression)] { return cached }
+        let cost = computeCost(expression)
         costs[ObjectIdentifier(expression)] = cost
         return cost
     }
 
-    private mutating func compute(_ expression: Expression) -> CELCostRange {
+    private mutating func computeCost(_ expression: Expression) -> CELCostRange {
         switch expression.kind {
         case .literal, .invalid: return CELCostRange(0)
         case .name(let name):
             paths[ObjectIdentifier(expression)] = local(name).map { $0.path } ?? Path(root: name, steps: [])
             return CELCostRange(1)
-        case .select(let operand, let field, let isTest):
+        case .select(let operand, let field, let isPresenceTest):
             if expression.constant != nil { return CELCostRange(1) }
             let cost = cost(operand)
-            if isTest { return cost }
-            extend(expression, from: operand, .field(field))
+            if isPresenceTest { return cost }
+            recordPath(expression, from: operand, .field(field))
             switch operand.type ?? .dynamic {
             case .map, .object, .parameter: return cost + CELCostRange(1)
             default: return cost
             }
-        case .call(let function, let target, let arguments): return call(function, target, arguments, expression)
-        case .list(let elements): return list(elements.map(\.value), expression)
-        case .map(let items): return map(items, expression)
-        case .structure(_, let fields): return fields.reduce(CELCostRange(40)) { $0 + cost($1.value) }
-        case .fold(let fold): return self.fold(fold, expression)
+        case .call(let function, let target, let arguments): return callCost(function, target, arguments, expression)
+        case .list(let elements): return listCost(elements.map(\.value), expression)
+        case .map(let items): return mapCost(items, expression)
+        case .structure(_, let fields): return fields.reduce(CELCostRange(CostFormula.structureCreationCost)) { $0 + cost($1.value) }
+        case .comprehension(let comprehension): return comprehensionCost(comprehension, expression)
         }
     }
 
-    private mutating func list(_ elements: [Expression], _ expression: Expression) -> CELCostRange {
-        var cost = CELCostRange(10)
+    private mutating func listCost(_ elements: [Expression], _ expression: Expression) -> CELCostRange {
+        var cost = CELCostRange(CostFormula.listCreationCost)
+        // Start with an inverted range, which the first `union` replaces.
         var size = Size(elements.isEmpty ? 0 : .max, 0)
         for element in elements {
             cost = cost + self.cost(element)
             size = size.union(sizeOrUnknown(element))
         }
-        entries[ObjectIdentifier(expression)] = EntrySize(isList: true, key: Size(1), value: size)
+        entrySizes[ObjectIdentifier(expression)] = EntrySize(isList: true, key: Size(1), value: size)
         return cost
     }
 
-    private mutating func map(_ items: [Expression.Entry], _ expression: Expression) -> CELCostRange {
-        var cost = CELCostRange(30)
+    private mutating func mapCost(_ items: [Expression.Entry], _ expression: Expression) -> CELCostRange {
+        var cost = CELCostRange(CostFormula.mapCreationCost)
         var keys = Size(items.isEmpty ? 0 : .max, 0)
         var values = keys
         for item in items {
@@ -116,52 +118,52 @@ struct CostEstimator {
             keys = keys.union(sizeOrUnknown(item.key))
             values = values.union(sizeOrUnknown(item.value))
         }
-        entries[ObjectIdentifier(expression)] = EntrySize(isList: false, key: keys, value: values)
+        entrySizes[ObjectIdentifier(expression)] = EntrySize(isList: false, key: keys, value: values)
         return cost
     }
 
-    private mutating func fold(_ fold: Expression.Fold, _ expression: Expression) -> CELCostRange {
-        var cost = self.cost(fold.range) + self.cost(fold.initial)
+    private mutating func comprehensionCost(_ comprehension: Expression.Comprehension, _ expression: Expression) -> CELCostRange {
+        var cost = self.cost(comprehension.range) + self.cost(comprehension.initial)
         locals.append(
             Local(
-                name: fold.accumulator, path: path(fold.initial), size: size(fold.initial), entry: entry(fold.initial)))
-        if case .bind = fold.purpose {
-            cost = cost + self.cost(fold.result)
+                name: comprehension.accumulator, path: path(comprehension.initial), size: size(comprehension.initial), entry: entrySize(comprehension.initial)))
+        if case .bind = comprehension.macroKind {
+            cost = cost + self.cost(comprehension.result)
             locals.removeLast()
-            copySizes(from: fold.result, to: expression)
+            copySizes(from: comprehension.result, to: expression)
             return cost
         }
-        let depth = locals.count
-        enter(fold)
-        let each = self.cost(fold.condition) + self.cost(fold.step)
-        locals.removeSubrange(depth...)
-        cost = cost + self.cost(fold.result)
+        let outerLocalCount = locals.count
+        declareLoopVariables(comprehension)
+        let iterationCost = self.cost(comprehension.condition) + self.cost(comprehension.step)
+        locals.removeSubrange(outerLocalCount...)
+        cost = cost + self.cost(comprehension.result)
         locals.removeLast()
-        let count = sizeOrUnknown(fold.range)
-        cost = cost + count * each
-        switch fold.initial.kind {
-        case .literal: setSize(size(fold.initial), of: expression)
+        let count = sizeOrUnknown(comprehension.range)
+        cost = cost + count * iterationCost
+        switch comprehension.initial.kind {
+        case .literal: setSize(size(comprehension.initial), of: expression)
         case .list, .map:
             setSize(count, of: expression)
-            if let entry = entry(fold.step) { entries[ObjectIdentifier(expression)] = entry }
+            if let entry = entrySize(comprehension.step) { entrySizes[ObjectIdentifier(expression)] = entry }
         default: break
         }
         return cost
     }
 
     /// Declares a comprehension's variables, with the paths and sizes that follow from its range.
-    private mutating func enter(_ fold: Expression.Fold) {
-        let entry = entry(fold.range)
-        let path = path(fold.range)
+    private mutating func declareLoopVariables(_ comprehension: Expression.Comprehension) {
+        let entry = entrySize(comprehension.range)
+        let path = path(comprehension.range)
         var isList = entry?.isList ?? false
-        if entry == nil, case .list = fold.range.type ?? .dynamic { isList = true }
+        if entry == nil, case .list = comprehension.range.type ?? .dynamic { isList = true }
         let part = { (step: PathStep) in Path.part(of: path, step) }
         let value = Local(
-            name: fold.second ?? fold.variable, path: part(isList ? .elements : .values), size: entry?.value,
+            name: comprehension.secondVariable ?? comprehension.variable, path: part(isList ? .elements : .values), size: entry?.value,
             entry: nil)
         let key = Local(
-            name: fold.variable, path: part(isList ? .indexes : .keys), size: entry?.key, entry: nil)
-        if fold.second != nil { locals += [key, value] } else { locals.append(isList ? value : key) }
+            name: comprehension.variable, path: part(isList ? .indexes : .keys), size: entry?.key, entry: nil)
+        if comprehension.secondVariable != nil { locals += [key, value] } else { locals.append(isList ? value : key) }
     }
 }
 
@@ -174,7 +176,7 @@ extension CostEstimator {
         return paths[ObjectIdentifier(expression)]
     }
 
-    mutating func extend(_ expression: Expression, from operand: Expression, _ step: PathStep) {
+    mutating func recordPath(_ expression: Expression, from operand: Expression, _ step: PathStep) {
         paths[ObjectIdentifier(expression)] = Path.part(of: path(operand), step)
     }
 
@@ -182,25 +184,26 @@ extension CostEstimator {
         if let size { sizes[ObjectIdentifier(expression)] = size }
     }
 
-    mutating func setEntry(_ entry: EntrySize?, of expression: Expression) {
-        if let entry { entries[ObjectIdentifier(expression)] = entry }
+    mutating func setEntrySize(_ entry: EntrySize?, of expression: Expression) {
+        if let entry { entrySizes[ObjectIdentifier(expression)] = entry }
     }
 
     mutating func copySizes(from source: Expression, to target: Expression) {
         setSize(size(source), of: target)
-        setEntry(entry(source), of: target)
+        setEntrySize(entrySize(source), of: target)
     }
 
     mutating func sizeOrUnknown(_ expression: Expression) -> Size { size(expression) ?? .unknown }
 
-    func entry(_ expression: Expression) -> EntrySize? {
-        if let known = entries[ObjectIdentifier(expression)] { return known }
+    func entrySize(_ expression: Expression) -> EntrySize? {
+        if let cached = entrySizes[ObjectIdentifier(expression)] { return cached }
         if case .name(let name) = expression.kind { return local(name)?.entry }
         return nil
     }
 
+    /// The estimated length of a string, list or map, or 1 for a scalar; nil if it is unknown.
     mutating func size(_ expression: Expression) -> Size? {
-        if let known = sizes[ObjectIdentifier(expression)] { return known }
+        if let cached = sizes[ObjectIdentifier(expression)] { return cached }
         switch expression.kind {
         case .literal(let value): return Size(value.sizeForCost)
         case .list(let elements): return Size(UInt64(elements.count))
@@ -218,8 +221,8 @@ extension CostEstimator {
 
     /// The size that the schema declares for the data at a path.
     func declaredSize(_ path: Path) -> Size? {
-        let root = environment.measuredRoot ?? path.root
-        guard var schema = environment.variable(root), !schema.isForeign else { return nil }
+        let root = environment.sizeRootVariable ?? path.root
+        guard var schema = environment.variable(root), !schema.isExternal else { return nil }
         for step in path.steps {
             switch (step, schema.shape) {
             case (.elements, _), (.values, _):
@@ -234,6 +237,7 @@ extension CostEstimator {
             default: return nil
             }
         }
+        // A `sizeMax` of -1, which means no limit, becomes `UInt64.max`.
         return schema.isDynamic && schema.sizeMax == 0 ? nil : Size(0, UInt64(bitPattern: schema.sizeMax))
     }
 
@@ -247,5 +251,5 @@ extension CostEstimator {
 
 extension CELSchema {
     var isDynamic: Bool { if case .dynamic = shape { true } else { false } }
-    var isForeign: Bool { if case .foreign = shape { true } else { false } }
+    var isExternal: Bool { if case .external = shape { true } else { false } }
 }

@@ -29,7 +29,7 @@ enum Access {
         if case .string(let name) = key { return try field(name, of: value, &frame) }
         switch value {
         case .list(let list):
-            guard let index = try index(key), list.count > index, index >= 0 else { return nil }
+            guard let index = try listIndex(key), list.count > index, index >= 0 else { return nil }
             return try list.element(index)
         case .map(.entries(let entries)): return CELKey(key).flatMap { entries.value($0) }
         case .map(.data(_, let schema)):
@@ -39,7 +39,7 @@ enum Access {
         }
     }
 
-    private static func index(_ key: CELValue) throws(CELFailure) -> Int? {
+    private static func listIndex(_ key: CELValue) throws(CELFailure) -> Int? {
         switch key {
         case .int(let value): return Int(value)
         case .uint(let value):
@@ -50,17 +50,18 @@ enum Access {
                 throw CELFailure("unsupported index value \(key.plainText) in list")
             }
             return exact
-        default: throw CELFailure("unsupported index type '\(key.runtimeType.declared)' in list")
+        default: throw CELFailure("unsupported index type '\(key.runtimeType.declaredName)' in list")
         }
     }
 
-    static func missing(_ key: CELValue, in value: CELValue) -> CELFailure {
+    /// The error for a key or index that `value` does not have.
+    static func missingKeyError(_ key: CELValue, in value: CELValue) -> CELFailure {
         if case .list = value { return CELFailure("index out of bounds: \(key.plainText)") }
         return CELFailure("no such key: \(key.plainText)")
     }
 
     /// Evaluates `key in map`.
-    static func has(_ key: CELValue, _ map: CELMap, _ frame: inout Frame) throws(CELFailure) -> Bool {
+    static func hasKey(_ key: CELValue, _ map: CELMap, _ frame: inout Frame) throws(CELFailure) -> Bool {
         if case .entries(let entries) = map { return CELKey(key).map(entries.has) ?? false }
         return try element(key, of: .map(map), &frame) != nil
     }

@@ -14,6 +14,7 @@ struct Frame {
         case pending
     }
 
+    /// The global and local variables, at the indexes that `Planner` assigned to them.
     var slots: [Slot]
     /// The cost so far by Kubernetes' cost model, which must not exceed `costMax`.
     private(set) var cost: UInt64 = 0
@@ -42,11 +43,11 @@ struct Frame {
         self.slots = slots
         self.depth = depth
         self.costMax = costMax
-        budget = StepBudget(left: CELLimits.stepsMax)
+        budget = StepBudget(remaining: CELLimits.stepsMax)
     }
 
     /// Adds to the cost, and throws if it exceeds the limit.
-    @inline(__always) mutating func spend(_ amount: UInt64) throws(CELFailure) {
+    @inline(__always) mutating func addCost(_ amount: UInt64) throws(CELFailure) {
         cost = cost.addingReportingOverflow(amount).overflow ? .max : cost &+ amount
         if cost > costMax { throw .costExceeded }
     }
@@ -56,12 +57,12 @@ struct Frame {
         case .value(let value): return value
         case .failure(let failure): throw failure
         case .missing(let name): throw CELFailure("no such attribute(s): \(name)")
-        case .pending: throw CELFailure("a name was read before its value")
+        case .pending: throw CELFailure("a variable was read before it was assigned")
         }
     }
 
     /// Reads a `cel.bind` variable. At the first read it runs `compute`, the compiled expression of the variable.
-    mutating func read(_ slot: Int, orCompute compute: Step) throws -> CELValue {
+    mutating func read(_ slot: Int, orCompute compute: Evaluator) throws -> CELValue {
         if case .pending = slots[slot] {
             do {
                 slots[slot] = .value(try compute(&self))
@@ -72,11 +73,12 @@ struct Frame {
         return try read(slot)
     }
 
+    /// Compiles a regular expression, or returns it from this evaluation's cache.
     mutating func pattern(_ text: String) throws(CELFailure) -> Pattern {
-        if let known = patterns[text] { return known }
-        let made = try Pattern(text)
-        patterns[text] = made
-        return made
+        if let cached = patterns[text] { return cached }
+        let compiled = try Pattern(text)
+        patterns[text] = compiled
+        return compiled
     }
 
     /// Looks up a member of an object. Large objects are indexed, so that each lookup takes constant time.

@@ -6,11 +6,11 @@ struct Overload: Sendable {
     /// signature.
     enum Body: Sendable {
         /// `Planner` compiles the call itself, as it does for operators.
-        case planned
-        case none(@Sendable () -> CELValue)
-        case one(@Sendable (inout Frame, CELValue) throws -> CELValue)
-        case two(@Sendable (inout Frame, CELValue, CELValue) throws -> CELValue)
-        case many(@Sendable (inout Frame, [CELValue]) throws -> CELValue)
+        case builtIn
+        case nullary(@Sendable () -> CELValue)
+        case unary(@Sendable (inout Frame, CELValue) throws -> CELValue)
+        case binary(@Sendable (inout Frame, CELValue, CELValue) throws -> CELValue)
+        case variadic(@Sendable (inout Frame, [CELValue]) throws -> CELValue)
         /// The second argument is a regular expression. If it is a constant, it is compiled only once.
         case pattern(@Sendable (inout Frame, Pattern, [CELValue]) throws -> CELValue)
     }
@@ -23,38 +23,38 @@ struct Overload: Sendable {
     let parameters: [CELType]
     let result: CELType
     /// The formula for the cost of a call.
-    let price: Price
+    let costFormula: CostFormula
     let body: Body
 
     /// The number of type parameters in the signature.
-    let openTypes: Int
+    let typeParameterCount: Int
 
     init(
         _ function: String, _ id: String, isMember: Bool = false, _ parameters: [CELType], _ result: CELType,
-        price: Price = .unit, _ body: Body
+        costFormula: CostFormula = .unit, _ body: Body
     ) {
         self.function = function
         self.id = id
         self.isMember = isMember
         self.parameters = parameters
         self.result = result
-        self.price = price
+        self.costFormula = costFormula
         self.body = body
-        openTypes = (parameters + [result]).reduce(0) { max($0, Self.openTypes(in: $1)) }
+        typeParameterCount = (parameters + [result]).reduce(0) { max($0, Self.typeParameterCount(in: $1)) }
     }
 
     /// Creates the overload of a method such as `text.trim()`. The arguments are the function's name, the overload's
     /// ID, the parameter types beginning with the receiver, and the result type.
     static func member(
-        _ function: String, _ id: String, _ parameters: [CELType], _ result: CELType, price: Price = .unit,
+        _ function: String, _ id: String, _ parameters: [CELType], _ result: CELType, costFormula: CostFormula = .unit,
         _ body: Body
     ) -> Overload {
-        Overload(function, id, isMember: true, parameters, result, price: price, body)
+        Overload(function, id, isMember: true, parameters, result, costFormula: costFormula, body)
     }
 
-    private static func openTypes(in type: CELType) -> Int {
+    private static func typeParameterCount(in type: CELType) -> Int {
         if case .parameter(let number) = type { return number + 1 }
-        return type.parameters.reduce(0) { max($0, openTypes(in: $1)) }
+        return type.parameters.reduce(0) { max($0, typeParameterCount(in: $1)) }
     }
 
     /// Whether these values fit the signature. It selects an overload at run time.
@@ -62,6 +62,7 @@ struct Overload: Sendable {
         arguments.count == parameters.count && zip(parameters, arguments).allSatisfy { Self.fits($1, $0) }
     }
 
+    /// Whether a value has this type at run time. The element types of lists and maps are not checked.
     static func fits(_ value: CELValue, _ type: CELType) -> Bool {
         switch (type, value) {
         case (.dynamic, _), (.parameter, _), (.list, .list), (.map, .map), (.type, .type), (.null, .null): true

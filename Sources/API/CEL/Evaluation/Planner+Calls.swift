@@ -2,27 +2,27 @@
 // result), conditionals, comparisons and library functions.
 
 extension Planner {
-    mutating func call(
+    mutating func planCall(
         _ function: String, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> Plan {
         switch function {
-        case Operator.index, Operator.optionalIndex, Operator.optionalSelect: return selection(expression)
-        case Operator.and: return logic(arguments, isAnd: true)
-        case Operator.or: return logic(arguments, isAnd: false)
-        case Operator.conditional: return conditional(arguments)
+        case Operator.index, Operator.optionalIndex, Operator.optionalSelect: return planSelection(expression)
+        case Operator.and: return planLogicalOperator(arguments, isAnd: true)
+        case Operator.or: return planLogicalOperator(arguments, isAnd: false)
+        case Operator.conditional: return planConditional(arguments)
         case "or", "orValue":
             if let target, expression.overloads.contains(where: { $0.id.hasPrefix("optional_or") }) {
-                return alternative(target, arguments[0], isValue: function == "orValue")
+                return planOptionalOr(target, arguments[0], unwrapsResult: function == "orValue")
             }
         default: break
         }
         let plans = ((target.map { [$0] } ?? []) + arguments).map { plan($0) }
-        if let made = planned(function, plans, expression.overloads) { return made }
-        return library(function, plans, expression.overloads)
+        if let operatorPlan = planOperator(function, plans, expression.overloads) { return operatorPlan }
+        return planLibraryCall(function, plans, expression.overloads)
     }
 
     /// Plans `&&` or `||`. Either side may fail or have a wrong type if the other one decides the result.
-    private mutating func logic(_ arguments: [Expression], isAnd: Bool) -> Plan {
+    private mutating func planLogicalOperator(_ arguments: [Expression], isAnd: Bool) -> Plan {
         let left = plan(arguments[0]).run
         let right = plan(arguments[1]).run
         return Plan { frame in
@@ -32,7 +32,7 @@ extension Planner {
                     guard case .bool(let value) = try side(&frame) else { throw CELFailure.noSuchOverload }
                     if value != isAnd { return .bool(value) }
                 } catch {
-                    failure = try CELFailure.absorbed(error, after: failure)
+                    failure = try CELFailure.deferOrThrow(error, after: failure)
                 }
             }
             if let failure { throw failure }
@@ -40,42 +40,43 @@ extension Planner {
         }
     }
 
-    private mutating func conditional(_ arguments: [Expression]) -> Plan {
+    private mutating func planConditional(_ arguments: [Expression]) -> Plan {
         let condition = plan(arguments[0]).run
-        let (yes, no) = (plan(arguments[1]), plan(arguments[2]))
-        let (whenTrue, whenFalse) = (yes.bare ?? yes.run, no.bare ?? no.run)
-        let run: Step = { frame in
+        let (truePlan, falsePlan) = (plan(arguments[1]), plan(arguments[2]))
+        let (whenTrue, whenFalse) = (truePlan.runWithoutOwnCost ?? truePlan.run, falsePlan.runWithoutOwnCost ?? falsePlan.run)
+        let run: Evaluator = { frame in
             guard case .bool(let value) = try condition(&frame) else { throw CELFailure.noSuchOverload }
             return try value ? whenTrue(&frame) : whenFalse(&frame)
         }
-        return Plan(run, bare: run)
+        return Plan(run, runWithoutOwnCost: run)
     }
 
     /// Plans `a.or(b)` or `a.orValue(b)`. `b` is evaluated only if it is needed.
-    private mutating func alternative(_ target: Expression, _ argument: Expression, isValue: Bool) -> Plan {
+    private mutating func planOptionalOr(_ target: Expression, _ argument: Expression, unwrapsResult: Bool) -> Plan {
         let (first, second) = (plan(target).run, plan(argument).run)
         return Plan { frame in
             let value = try first(&frame)
             guard case .optional(let inner) = value else { throw CELFailure.noSuchOverload }
             guard let inner else { return try second(&frame) }
-            return isValue ? inner : value
+            return unwrapsResult ? inner : value
         }
     }
 
     /// Plans an operator; nil if the function is not one.
-    private mutating func planned(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
+    private mutating func planOperator(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
         let first = plans.first?.run
         switch function {
+        // The loop condition of `all` and `exists`. Errors and values other than Booleans count as true.
         case Operator.notStrictlyFalse:
             guard let first else { return nil }
             return Plan { frame in
                 do {
                     let value = try first(&frame)
-                    try frame.spend(1)
+                    try frame.addCost(1)
                     if case .bool = value { return value }
                 } catch {
-                    _ = try CELFailure.absorbed(error, after: nil)
-                    try frame.spend(1)
+                    _ = try CELFailure.deferOrThrow(error, after: nil)
+                    try frame.addCost(1)
                 }
                 return .bool(true)
             }
@@ -83,73 +84,75 @@ extension Planner {
             guard let first else { return nil }
             return Plan { frame in
                 guard case .bool(let value) = try first(&frame) else { throw CELFailure("no such overload") }
-                try frame.spend(1)
+                try frame.addCost(1)
                 return .bool(!value)
             }
-        case Operator.equals: return equality(plans, isNegated: false)
-        case Operator.notEquals: return equality(plans, isNegated: true)
-        case Operator.in: return membership(plans, overloads)
+        case Operator.equals: return planEquality(plans, isNegated: false)
+        case Operator.notEquals: return planEquality(plans, isNegated: true)
+        case Operator.in: return planMembership(plans, overloads)
         case Operator.negate:
             guard let first else { return nil }
             return Plan { frame in
                 let value = try Arithmetic.negate(try first(&frame))
-                try frame.spend(1)
+                try frame.addCost(1)
                 return value
             }
-        default: return binary(function, plans, overloads)
+        default: return planBinaryOperator(function, plans, overloads)
         }
     }
 
-    private mutating func equality(_ plans: [Plan], isNegated: Bool) -> Plan {
+    private mutating func planEquality(_ plans: [Plan], isNegated: Bool) -> Plan {
         let (left, right) = (plans[0].run, plans[1].run)
         return Plan { frame in
             let a = try left(&frame)
             let b = try right(&frame)
             let isEqual = try Comparison.equals(a, b, &frame.budget)
-            try frame.spend(Price.equality(a, b))
+            try frame.addCost(CostFormula.equalityCost(a, b))
             return .bool(isEqual != isNegated)
         }
     }
 
-    private func binary(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
+    private func planBinaryOperator(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
         guard plans.count == 2 else { return nil }
         let (left, right) = (plans[0].run, plans[1].run)
-        let price = overloads.count == 1 ? overloads[0].price : .unit
-        if let operation = Self.operations[function] {
+        let costFormula = overloads.count == 1 ? overloads[0].costFormula : .unit
+        if let operation = Self.arithmeticOperations[function] {
             return Plan { frame in
                 let a = try left(&frame)
                 let b = try right(&frame)
                 let value = try operation(a, b)
-                try frame.spend(price.cost([a, b], value))
+                try frame.addCost(costFormula.cost([a, b], value))
                 return value
             }
         }
-        guard let accepts = Self.orders[function] else { return nil }
+        guard let isSatisfied = Self.orderingTests[function] else { return nil }
         return Plan { frame in
             let a = try left(&frame)
             let b = try right(&frame)
-            let value = accepts(try Comparison.order(a, b))
-            try frame.spend(price == .unit ? 1 : price.cost([a, b], .bool(value)))
+            let value = isSatisfied(try Comparison.order(a, b))
+            try frame.addCost(costFormula == .unit ? 1 : costFormula.cost([a, b], .bool(value)))
             return .bool(value)
         }
     }
 
     private typealias Operation = @Sendable (CELValue, CELValue) throws -> CELValue
 
-    private static let operations: [String: Operation] = [
+    private static let arithmeticOperations: [String: Operation] = [
         Operator.add: Arithmetic.add, Operator.subtract: Arithmetic.subtract, Operator.multiply: Arithmetic.multiply,
         Operator.divide: Arithmetic.divide, Operator.modulo: Arithmetic.modulo
     ]
 
-    private static let orders: [String: @Sendable (Int) -> Bool] = [
+    /// For each comparison operator, the test of the result of `Comparison.order`.
+    private static let orderingTests: [String: @Sendable (Int) -> Bool] = [
         Operator.less: { $0 < 0 }, Operator.lessEquals: { $0 <= 0 }, Operator.greater: { $0 > 0 },
         Operator.greaterEquals: { $0 >= 0 }
     ]
 
-    private mutating func membership(_ plans: [Plan], _ overloads: [Overload]) -> Plan {
+    /// Plans `item in container`. A constant list becomes a set, and a look-up in it is free.
+    private mutating func planMembership(_ plans: [Plan], _ overloads: [Overload]) -> Plan {
         let (item, container) = (plans[0].run, plans[1].run)
         let isList = overloads.count == 1 && overloads[0].id == "in_list"
-        if isList, case .list(let list) = plans[1].constant, let set = Self.set(list) {
+        if isList, case .list(let list) = plans[1].constant, let set = Self.keySet(list) {
             if set.isEmpty { return Plan(constant: .bool(false)) }
             return Plan { frame in .bool(CELKey(try item(&frame)).map(set.contains) ?? false) }
         }
@@ -157,18 +160,18 @@ extension Planner {
             let value = try item(&frame)
             switch try container(&frame) {
             case .list(let list):
-                try frame.spend(isList ? UInt64(list.count) : 1)
+                try frame.addCost(isList ? UInt64(list.count) : 1)
                 return .bool(try list.contains(value, &frame.budget))
             case .map(let map):
-                try frame.spend(1)
-                return .bool(try Access.has(value, map, &frame))
+                try frame.addCost(1)
+                return .bool(try Access.hasKey(value, map, &frame))
             default: throw CELFailure.noSuchOverload
             }
         }
     }
 
     /// The elements of a constant list as a set, for a fast `in`; nil if an element cannot be a map key.
-    private static func set(_ list: CELList) -> Set<CELKey>? {
+    private static func keySet(_ list: CELList) -> Set<CELKey>? {
         guard case .values(let values) = list else { return nil }
         let keys = values.compactMap { CELKey($0) }
         return keys.count == values.count ? Set(keys) : nil
@@ -177,7 +180,7 @@ extension Planner {
 
 extension CELList {
     func contains(_ value: CELValue, _ budget: inout StepBudget) throws(CELFailure) -> Bool {
-        try budget.take(count)
+        try budget.consume(count)
         for index in 0..<count where try Comparison.equals(value, element(index), &budget) { return true }
         return false
     }
@@ -185,15 +188,17 @@ extension CELList {
 
 // Functions of libraries.
 extension Planner {
-    private static let conversions: Set<String> = [
+    private static let conversionFunctions: Set<String> = [
         "bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "type", "uint"
     ]
 
-    private mutating func library(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan {
+    /// Plans a function call. If several overloads match the static types, the values select one at run time. The
+    /// conversion of a constant is computed now.
+    private mutating func planLibraryCall(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan {
         guard let first = overloads.first else { return Plan { _ in throw CELFailure.noSuchOverload } }
-        let run: Step
+        let run: Evaluator
         if overloads.count == 1 {
-            run = direct(first, plans)
+            run = planSingleOverload(first, plans)
         } else {
             let arguments = plans.map(\.run)
             run = { frame in
@@ -203,46 +208,46 @@ extension Planner {
                     throw CELFailure("no such overload: \(function)")
                 }
                 let result = try overload.call(values, &frame)
-                try frame.spend(overload.price.isOfFunction ? overload.price.cost(values, result) : 1)
+                try frame.addCost(overload.costFormula.appliesToDynamicDispatch ? overload.costFormula.cost(values, result) : 1)
                 return result
             }
         }
-        let isConversion = plans.count == 1 && plans[0].constant != nil && Self.conversions.contains(function)
-        return isConversion ? fixed(run) : Plan(run)
+        let isConversion = plans.count == 1 && plans[0].constant != nil && Self.conversionFunctions.contains(function)
+        return isConversion ? foldConstant(run) : Plan(run)
     }
 
     /// Plans a call for which the checker found exactly one overload.
-    private mutating func direct(_ overload: Overload, _ plans: [Plan]) -> Step {
-        let price = overload.price
+    private mutating func planSingleOverload(_ overload: Overload, _ plans: [Plan]) -> Evaluator {
+        let costFormula = overload.costFormula
         let types = overload.parameters
         switch overload.body {
-        case .none(let body):
+        case .nullary(let body):
             return { frame in
-                try frame.spend(1)
+                try frame.addCost(1)
                 return body()
             }
-        case .one(let body):
+        case .unary(let body):
             let argument = plans[0].run
             return { frame in
                 let value = try argument(&frame)
                 guard Overload.fits(value, types[0]) else { throw CELFailure.noSuchOverload }
                 let result = try body(&frame, value)
-                try frame.spend(price == .unit ? 1 : price.cost([value], result))
+                try frame.addCost(costFormula == .unit ? 1 : costFormula.cost([value], result))
                 return result
             }
-        case .two(let body):
+        case .binary(let body):
             let (left, right) = (plans[0].run, plans[1].run)
             return { frame in
                 let a = try left(&frame)
                 let b = try right(&frame)
                 guard Overload.fits(a, types[0]), Overload.fits(b, types[1]) else { throw CELFailure.noSuchOverload }
                 let result = try body(&frame, a, b)
-                try frame.spend(price == .unit ? 1 : price.cost([a, b], result))
+                try frame.addCost(costFormula == .unit ? 1 : costFormula.cost([a, b], result))
                 return result
             }
         case .pattern(let body):
-            if case .string(let text) = plans[1].constant { return constantPattern(text, overload, body, plans) }
-        case .many, .planned: break
+            if case .string(let text) = plans[1].constant { return planConstantPatternCall(text, overload, body, plans) }
+        case .variadic, .builtIn: break
         }
         let arguments = plans.map(\.run)
         return { frame in
@@ -250,18 +255,19 @@ extension Planner {
             for argument in arguments { values.append(try argument(&frame)) }
             guard overload.accepts(values) else { throw CELFailure.noSuchOverload }
             let result = try overload.call(values, &frame)
-            try frame.spend(price.cost(values, result))
+            try frame.addCost(costFormula.cost(values, result))
             return result
         }
     }
 
-    private mutating func constantPattern(
+    /// Plans a call whose regular expression is a constant, and compiles that only once.
+    private mutating func planConstantPatternCall(
         _ text: String, _ overload: Overload,
         _ body: @escaping @Sendable (inout Frame, Pattern, [CELValue]) throws -> CELValue, _ plans: [Plan]
-    ) -> Step {
+    ) -> Evaluator {
         let pattern: Pattern
         do { pattern = try Pattern(text) } catch {
-            note(error)
+            recordConstantFailure(error)
             return { _ in throw error }
         }
         let arguments = plans.map(\.run)
@@ -270,7 +276,7 @@ extension Planner {
             for argument in arguments { values.append(try argument(&frame)) }
             guard overload.accepts(values) else { throw CELFailure.noSuchOverload }
             let result = try body(&frame, pattern, values)
-            try frame.spend(overload.price.cost(values, result))
+            try frame.addCost(overload.costFormula.cost(values, result))
             return result
         }
     }
@@ -279,14 +285,14 @@ extension Planner {
 extension Overload {
     func call(_ values: [CELValue], _ frame: inout Frame) throws -> CELValue {
         switch body {
-        case .none(let body): return body()
-        case .one(let body): return try body(&frame, values[0])
-        case .two(let body): return try body(&frame, values[0], values[1])
-        case .many(let body): return try body(&frame, values)
+        case .nullary(let body): return body()
+        case .unary(let body): return try body(&frame, values[0])
+        case .binary(let body): return try body(&frame, values[0], values[1])
+        case .variadic(let body): return try body(&frame, values)
         case .pattern(let body):
             guard case .string(let text) = values[1] else { throw CELFailure.noSuchOverload }
             return try body(&frame, try frame.pattern(text), values)
-        case .planned: throw CELFailure.noSuchOverload
+        case .builtIn: throw CELFailure.noSuchOverload
         }
     }
 }

@@ -84,45 +84,45 @@ extension CELValue {
 }
 
 enum AuthorizerLibrary {
-    private typealias Change = @Sendable (inout CELAccessCheck, String) -> Void
+    private typealias Setter = @Sendable (inout CELAccessCheck, String) -> Void
 
-    private static func notEmpty(_ text: String, _ name: String) throws(CELFailure) -> String {
+    private static func requireNotBlank(_ text: String, _ name: String) throws(CELFailure) -> String {
         if text.allSatisfy(\.isWhitespace) { throw CELFailure("\(name) must not be empty") }
         return text
     }
 
     /// An overload that sets one attribute of a resource check, such as `resourceCheck.namespace('a')`.
-    private static func detail(
-        _ function: String, _ id: String, price: Price = .unit, _ change: @escaping Change
+    private static func attributeSetter(
+        _ function: String, _ id: String, costFormula: CostFormula = .unit, _ setter: @escaping Setter
     ) -> Overload {
         let type = AuthorizerType.resourceCheck
         return .member(
-            function, id, [type, .string], type, price: price,
-            .two { _, value, text in
+            function, id, [type, .string], type, costFormula: costFormula,
+            .binary { _, value, text in
                 guard case .authorizer(.resource(let authorizer, var check)) = value else {
                     throw CELFailure.noSuchOverload
                 }
-                change(&check, try TextLibrary.string(text))
+                setter(&check, try StringLibrary.string(text))
                 return .authorizer(.resource(authorizer, check))
             })
     }
 
-    private static func decision(
+    private static func decisionAccessor(
         _ function: String, _ result: CELType, _ read: @escaping @Sendable (CELAccessDecision) -> CELValue
     ) -> Overload {
         .member(
             function, "decision_\(function)", [AuthorizerType.decision], result,
-            .one { _, value in
+            .unary { _, value in
                 guard case .authorizer(.decision(let decision)) = value else { throw CELFailure.noSuchOverload }
                 return read(decision)
             })
     }
 
-    private static let check = Overload.Body.two { _, value, verb in
+    private static let checkBody = Overload.Body.binary { _, value, verb in
         guard case .authorizer(let value) = value else { throw CELFailure.noSuchOverload }
         switch value {
         case .path(let authorizer, var check), .resource(let authorizer, var check):
-            check.verb = try TextLibrary.string(verb)
+            check.verb = try StringLibrary.string(verb)
             return .authorizer(.decision(authorizer.decide(check)))
         default: throw CELFailure.noSuchOverload
         }
@@ -131,57 +131,57 @@ enum AuthorizerLibrary {
     static let overloads: [Overload] = [
         .member(
             "path", "authorizer_path", [AuthorizerType.authorizer, .string], AuthorizerType.pathCheck,
-            .two {
+            .binary {
                 _, value, path in
                 guard case .authorizer(.authorizer(let authorizer, var check)) = value else {
                     throw CELFailure.noSuchOverload
                 }
-                check.path = try notEmpty(try TextLibrary.string(path), "path")
+                check.path = try requireNotBlank(try StringLibrary.string(path), "path")
                 return .authorizer(.path(authorizer, check))
             }),
         .member(
             "group", "authorizer_group", [AuthorizerType.authorizer, .string], AuthorizerType.groupCheck,
-            .two {
+            .binary {
                 _, value, group in
                 guard case .authorizer(.authorizer(let authorizer, var check)) = value else {
                     throw CELFailure.noSuchOverload
                 }
-                check.group = try TextLibrary.string(group)
+                check.group = try StringLibrary.string(group)
                 return .authorizer(.group(authorizer, check))
             }),
         .member(
             "serviceAccount", "authorizer_serviceaccount", [AuthorizerType.authorizer, .string, .string],
-            AuthorizerType.authorizer, .many { _, arguments in try serviceAccount(arguments) }),
+            AuthorizerType.authorizer, .variadic { _, arguments in try withServiceAccount(arguments) }),
         .member(
             "resource", "groupcheck_resource", [AuthorizerType.groupCheck, .string], AuthorizerType.resourceCheck,
-            .two {
+            .binary {
                 _, value, resource in
                 guard case .authorizer(.group(let authorizer, var check)) = value else {
                     throw CELFailure.noSuchOverload
                 }
-                check.resource = try notEmpty(try TextLibrary.string(resource), "resource")
+                check.resource = try requireNotBlank(try StringLibrary.string(resource), "resource")
                 return .authorizer(.resource(authorizer, check))
             }),
-        detail("subresource", "resourcecheck_subresource") { $0.subresource = $1 },
-        detail("namespace", "resourcecheck_namespace") { $0.namespace = $1 },
-        detail("name", "resourcecheck_name") { $0.name = $1 },
-        detail("fieldSelector", "authorizer_fieldselector", price: .selector) { $0.fieldSelector = $1 },
-        detail("labelSelector", "authorizer_labelselector", price: .selector) { $0.labelSelector = $1 },
+        attributeSetter("subresource", "resourcecheck_subresource") { $0.subresource = $1 },
+        attributeSetter("namespace", "resourcecheck_namespace") { $0.namespace = $1 },
+        attributeSetter("name", "resourcecheck_name") { $0.name = $1 },
+        attributeSetter("fieldSelector", "authorizer_fieldselector", costFormula: .selector) { $0.fieldSelector = $1 },
+        attributeSetter("labelSelector", "authorizer_labelselector", costFormula: .selector) { $0.labelSelector = $1 },
         .member(
             "check", "pathcheck_check", [AuthorizerType.pathCheck, .string], AuthorizerType.decision,
-            price: .accessCheck, check),
+            costFormula: .accessCheck, checkBody),
         .member(
             "check", "resourcecheck_check", [AuthorizerType.resourceCheck, .string], AuthorizerType.decision,
-            price: .accessCheck, check),
-        decision("allowed", .bool) { .bool($0.isAllowed) },
-        decision("reason", .string) { .string($0.reason) },
-        decision("errored", .bool) { .bool(!$0.error.isEmpty) },
-        decision("error", .string) { .string($0.error) }
+            costFormula: .accessCheck, checkBody),
+        decisionAccessor("allowed", .bool) { .bool($0.isAllowed) },
+        decisionAccessor("reason", .string) { .string($0.reason) },
+        decisionAccessor("errored", .bool) { .bool(!$0.error.isEmpty) },
+        decisionAccessor("error", .string) { .string($0.error) }
     ]
 
-    private static func serviceAccount(_ arguments: [CELValue]) throws(CELFailure) -> CELValue {
+    private static func withServiceAccount(_ arguments: [CELValue]) throws(CELFailure) -> CELValue {
         guard case .authorizer(.authorizer(let authorizer, var check)) = arguments[0] else { throw .noSuchOverload }
-        let (namespace, name) = (try TextLibrary.string(arguments[1]), try TextLibrary.string(arguments[2]))
+        let (namespace, name) = (try StringLibrary.string(arguments[1]), try StringLibrary.string(arguments[2]))
         if !Names.dnsSubdomain(name).isEmpty { throw CELFailure("Invalid service account name") }
         if !Names.dnsLabel(namespace).isEmpty { throw CELFailure("Invalid service account namespace") }
         (check.accountNamespace, check.accountName) = (namespace, name)

@@ -9,7 +9,7 @@ package enum NamedFormat: String, Sendable, CaseIterable {
     case uri, uuid, byte, date, datetime
 
     /// Upstream's name of the value.
-    var title: String {
+    var displayName: String {
         switch self {
         case .uri: "URI"
         case .uuid, .byte, .date, .datetime: rawValue
@@ -32,17 +32,17 @@ package enum NamedFormat: String, Sendable, CaseIterable {
         }
     }
 
-    func mistakes(_ text: String) -> [String] {
+    func validationErrors(_ text: String) -> [String] {
         switch self {
         case .dns1123Label: Names.dnsLabel(text)
         case .dns1123Subdomain: Names.dnsSubdomain(text)
         case .dns1035Label: Names.dns1035Label(text)
         case .qualifiedName: Names.qualifiedName(text)
-        case .dns1123LabelPrefix: Names.dnsLabel(Self.completed(text))
-        case .dns1123SubdomainPrefix: Names.dnsSubdomain(Self.completed(text))
-        case .dns1035LabelPrefix: Names.dns1035Label(Self.completed(text))
+        case .dns1123LabelPrefix: Names.dnsLabel(Self.maskTrailingDash(text))
+        case .dns1123SubdomainPrefix: Names.dnsSubdomain(Self.maskTrailingDash(text))
+        case .dns1035LabelPrefix: Names.dns1035Label(Self.maskTrailingDash(text))
         case .labelValue: Names.labelValue(text)
-        case .uri: Self.urlMistake(text)
+        case .uri: Self.urlErrors(text)
         case .uuid: Self.isUUID(text) ? [] : ["does not match the UUID format"]
         case .byte: Base64.bytes(text) == nil ? ["invalid base64"] : []
         case .date: text.utf8.count == 10 && CELTimestamp(text + "T00:00:00Z") != nil ? [] : ["invalid date"]
@@ -52,49 +52,48 @@ package enum NamedFormat: String, Sendable, CaseIterable {
 
     /// Replaces a trailing dash with a letter. A `generateName` prefix may end with a dash, because the server appends
     /// characters.
-    private static func completed(_ text: String) -> String {
+    private static func maskTrailingDash(_ text: String) -> String {
         text.utf8.count > 1 && text.hasSuffix("-") ? text.dropLast() + "a" : text
     }
 
-    private static func urlMistake(_ text: String) -> [String] {
+    private static func urlErrors(_ text: String) -> [String] {
         do { _ = try URLReference(text) } catch { return [error.message] }
         return []
     }
 
+    /// Accepts 32 hexadecimal digits, with or without the four dashes.
     private static func isUUID(_ text: String) -> Bool {
         let bytes = Array(text.utf8)
-        let dashes = [8, 13, 18, 23]
+        let dashOffsets = [8, 13, 18, 23]
         if bytes.count == 36 {
-            return bytes.indices.allSatisfy { dashes.contains($0) ? bytes[$0] == 45 : isHexadecimal(bytes[$0]) }
+            return bytes.indices.allSatisfy { dashOffsets.contains($0) ? bytes[$0] == UInt8(ascii: "-") : bytes[$0].isASCIIHexDigit }
         }
-        return bytes.count == 32 && bytes.allSatisfy(isHexadecimal)
+        return bytes.count == 32 && bytes.allSatisfy { $0.isASCIIHexDigit }
     }
-
-    private static func isHexadecimal(_ byte: UInt8) -> Bool { byte &- 48 < 10 || (byte | 0x20) &- 97 < 6 }
 }
 
 enum FormatLibrary {
     private static let type = CELType.object("kubernetes.NamedFormat")
 
-    static let overloads: [Overload] = named + checks
+    static let overloads: [Overload] = constructorOverloads + validationOverloads
 
-    private static let named: [Overload] = NamedFormat.allCases.map { format in
-        Overload("format.\(format.rawValue)", "format.\(format.rawValue)", [], type, .none { .format(format) })
+    private static let constructorOverloads: [Overload] = NamedFormat.allCases.map { format in
+        Overload("format.\(format.rawValue)", "format.\(format.rawValue)", [], type, .nullary { .format(format) })
     }
 
-    private static let checks: [Overload] = [
+    private static let validationOverloads: [Overload] = [
         Overload(
             "format.named", "format-named", [.string], .optional(type),
-            .one { _, name in
-                .optional(NamedFormat(rawValue: try TextLibrary.string(name)).map(CELValue.format))
+            .unary { _, name in
+                .optional(NamedFormat(rawValue: try StringLibrary.string(name)).map(CELValue.format))
             }),
         .member(
-            "validate", "format-validate", [type, .string], .optional(.list(.string)), price: .validation,
-            .two {
+            "validate", "format-validate", [type, .string], .optional(.list(.string)), costFormula: .validation,
+            .binary {
                 _, format, text in
                 guard case .format(let format) = format else { throw CELFailure.noSuchOverload }
-                let mistakes = format.mistakes(try TextLibrary.string(text))
-                return .optional(mistakes.isEmpty ? nil : .list(.values(mistakes.map(CELValue.string))))
+                let errors = format.validationErrors(try StringLibrary.string(text))
+                return .optional(errors.isEmpty ? nil : .list(.values(errors.map(CELValue.string))))
             })
     ]
 }

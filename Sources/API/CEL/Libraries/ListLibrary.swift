@@ -3,33 +3,34 @@
 
 enum ListLibrary {
     /// The type parameter of the generic overloads.
-    private static let a = CELType.parameter(0)
-    private static let list = CELType.list(a)
-    private static let comparable: [CELType] = [
+    private static let typeA = CELType.parameter(0)
+    private static let listType = CELType.list(typeA)
+    private static let comparableTypes: [CELType] = [
         .int, .uint, .double, .bool, .duration, .timestamp, .string, .bytes
     ]
 
-    static let overloads: [Overload] = [ordered, summed, placed, extended, sorting, sets].flatMap { $0 }
+    static let overloads: [Overload] = [orderingOverloads, sumOverloads, searchOverloads, extensionOverloads, sortOverloads, setOverloads].flatMap { $0 }
 
     static func list(_ value: CELValue) throws(CELFailure) -> CELList {
         guard case .list(let list) = value else { throw .noSuchOverload }
         return list
     }
 
-    private static func values(_ value: CELValue, _ frame: inout Frame) throws(CELFailure) -> [CELValue] {
+    /// The elements of a list value. Each counts as a step of the evaluation.
+    private static func elements(_ value: CELValue, _ frame: inout Frame) throws(CELFailure) -> [CELValue] {
         let list = try list(value)
-        try frame.budget.take(list.count)
-        return try list.all()
+        try frame.budget.consume(list.count)
+        return try list.allElements()
     }
 
-    private static let ordered: [Overload] =
-        comparable.flatMap { type -> [Overload] in
+    private static let orderingOverloads: [Overload] =
+        comparableTypes.flatMap { type -> [Overload] in
             let name = type.description
             return [
                 .member(
-                    "isSorted", "list_\(name)_is_sorted_bool", [.list(type)], .bool, price: .traversal,
-                    .one {
-                        let values = try values($1, &$0)
+                    "isSorted", "list_\(name)_is_sorted_bool", [.list(type)], .bool, costFormula: .traversal,
+                    .unary {
+                        let values = try elements($1, &$0)
                         for (left, right) in zip(values, values.dropFirst()) where try Comparison.order(left, right) > 0
                         {
                             return .bool(false)
@@ -37,42 +38,43 @@ enum ListLibrary {
                         return .bool(true)
                     }),
                 .member(
-                    "max", "list_\(name)_max_\(name)", [.list(type)], type, price: .traversal,
-                    .one {
-                        try extreme(try values($1, &$0), "max") { $0 < 0 }
+                    "max", "list_\(name)_max_\(name)", [.list(type)], type, costFormula: .traversal,
+                    .unary {
+                        try extreme(try elements($1, &$0), "max") { $0 < 0 }
                     }),
                 .member(
-                    "min", "list_\(name)_min_\(name)", [.list(type)], type, price: .traversal,
-                    .one {
-                        try extreme(try values($1, &$0), "min") { $0 > 0 }
+                    "min", "list_\(name)_min_\(name)", [.list(type)], type, costFormula: .traversal,
+                    .unary {
+                        try extreme(try elements($1, &$0), "min") { $0 > 0 }
                     })
             ]
         }
 
-    private static let summed: [Overload] = summable.map { type, zero in
+    private static let sumOverloads: [Overload] = summableTypes.map { type, zero in
         .member(
-            "sum", "list_\(type)_sum_\(type)", [.list(type)], type, price: .traversal,
-            .one {
+            "sum", "list_\(type)_sum_\(type)", [.list(type)], type, costFormula: .traversal,
+            .unary {
                 var sum = zero
-                for value in try values($1, &$0) { sum = try Arithmetic.add(sum, value) }
+                for value in try elements($1, &$0) { sum = try Arithmetic.add(sum, value) }
                 return sum
             })
     }
 
-    private static let placed: [Overload] = [
+    private static let searchOverloads: [Overload] = [
         .member(
-            "indexOf", "list_a_index_of_int", [list, a], .int, price: .traversal,
-            .two {
-                .int(Int64(try place(of: $2, in: try values($1, &$0), isLast: false, &$0)))
+            "indexOf", "list_a_index_of_int", [listType, typeA], .int, costFormula: .traversal,
+            .binary {
+                .int(Int64(try findIndex(of: $2, in: try elements($1, &$0), searchesBackwards: false, &$0)))
             }),
         .member(
-            "lastIndexOf", "list_a_last_index_of_int", [list, a], .int, price: .traversal,
-            .two {
-                .int(Int64(try place(of: $2, in: try values($1, &$0), isLast: true, &$0)))
+            "lastIndexOf", "list_a_last_index_of_int", [listType, typeA], .int, costFormula: .traversal,
+            .binary {
+                .int(Int64(try findIndex(of: $2, in: try elements($1, &$0), searchesBackwards: true, &$0)))
             })
     ]
 
-    private static let summable: [(CELType, CELValue)] = [
+    /// The types that `sum` accepts, each with its zero.
+    private static let summableTypes: [(CELType, CELValue)] = [
         (.int, .int(0)), (.uint, .uint(0)), (.double, .double(0)), (.duration, .duration(CELDuration(nanoseconds: 0)))
     ]
 
@@ -85,18 +87,18 @@ enum ListLibrary {
         return best
     }
 
-    private static func place(
-        of value: CELValue, in values: [CELValue], isLast: Bool, _ frame: inout Frame
+    private static func findIndex(
+        of value: CELValue, in values: [CELValue], searchesBackwards: Bool, _ frame: inout Frame
     ) throws(CELFailure) -> Int {
-        let places = isLast ? Array(values.indices.reversed()) : Array(values.indices)
-        for place in places where try Comparison.equals(values[place], value, &frame.budget) { return place }
+        let indexes = searchesBackwards ? Array(values.indices.reversed()) : Array(values.indices)
+        for index in indexes where try Comparison.equals(values[index], value, &frame.budget) { return index }
         return -1
     }
 
-    private static let extended: [Overload] = [
+    private static let extensionOverloads: [Overload] = [
         .member(
-            "slice", "list_slice", [list, .int, .int], list, price: .newList,
-            .many { _, arguments in
+            "slice", "list_slice", [listType, .int, .int], listType, costFormula: .newList,
+            .variadic { _, arguments in
                 guard case (.int(let start), .int(let end)) = (arguments[1], arguments[2]) else {
                     throw CELFailure.noSuchOverload
                 }
@@ -105,54 +107,54 @@ enum ListLibrary {
                 if start < 0 || end < 0 { throw CELFailure("\(call), negative indexes not supported") }
                 if start > end { throw CELFailure("\(call), start index must be less than or equal to end index") }
                 if list.count < end { throw CELFailure("\(call), list is length \(list.count)") }
-                return .list(.values(Array(try list.all()[Int(start)..<Int(end)])))
+                return .list(.values(Array(try list.allElements()[Int(start)..<Int(end)])))
             }),
         .member(
-            "flatten", "list_flatten", [.list(list)], list, price: .flatten,
-            .one {
-                .list(.values(try flatten(try values($1, &$0), depth: 1, &$0)))
+            "flatten", "list_flatten", [.list(listType)], listType, costFormula: .flatten,
+            .unary {
+                .list(.values(try flatten(try elements($1, &$0), depth: 1, &$0)))
             }),
         .member(
-            "flatten", "list_flatten_int", [.list(.dynamic), .int], .list(.dynamic), price: .flatten,
-            .two {
+            "flatten", "list_flatten_int", [.list(.dynamic), .int], .list(.dynamic), costFormula: .flatten,
+            .binary {
                 guard case .int(let depth) = $2 else { throw CELFailure.noSuchOverload }
                 if depth < 0 { throw CELFailure("level must be non-negative") }
-                return .list(.values(try flatten(try values($1, &$0), depth: depth, &$0)))
+                return .list(.values(try flatten(try elements($1, &$0), depth: depth, &$0)))
             }),
         Overload(
-            "lists.range", "lists_range", [.int], .list(.int), price: .newList,
-            .one { frame, count in
+            "lists.range", "lists_range", [.int], .list(.int), costFormula: .newList,
+            .unary { frame, count in
                 guard case .int(let count) = count else { throw CELFailure.noSuchOverload }
                 // Creates the list only if the rest of the budget covers its cost.
                 if UInt64(max(0, count)) > frame.costMax &- min(frame.cost, frame.costMax) {
                     throw CELFailure.costExceeded
                 }
-                try frame.budget.take(Int(max(0, count)))
+                try frame.budget.consume(Int(max(0, count)))
                 return .list(.values((0..<max(0, count)).map(CELValue.int)))
             }),
         .member(
-            "reverse", "list_reverse", [list], list, price: .newList,
-            .one {
-                .list(.values(try values($1, &$0).reversed()))
+            "reverse", "list_reverse", [listType], listType, costFormula: .newList,
+            .unary {
+                .list(.values(try elements($1, &$0).reversed()))
             }),
         .member(
-            "distinct", "list_distinct", [list], list, price: .distinct,
-            .one {
-                var found: [CELValue] = []
-                for value in try values($1, &$0) where !(try CELList.values(found).contains(value, &$0.budget)) {
-                    found.append(value)
+            "distinct", "list_distinct", [listType], listType, costFormula: .distinct,
+            .unary {
+                var distinctValues: [CELValue] = []
+                for value in try elements($1, &$0) where !(try CELList.values(distinctValues).contains(value, &$0.budget)) {
+                    distinctValues.append(value)
                 }
-                return .list(.values(found))
+                return .list(.values(distinctValues))
             }),
         .member(
-            "first", "list_first", [list], .optional(a),
-            .one { _, value in
+            "first", "list_first", [listType], .optional(typeA),
+            .unary { _, value in
                 let list = try list(value)
                 return .optional(list.count == 0 ? nil : try list.element(0))
             }),
         .member(
-            "last", "list_last", [list], .optional(a),
-            .one { _, value in
+            "last", "list_last", [listType], .optional(typeA),
+            .unary { _, value in
                 let list = try list(value)
                 return .optional(list.count == 0 ? nil : try list.element(list.count - 1))
             })
@@ -165,27 +167,27 @@ enum ListLibrary {
         var flat: [CELValue] = []
         for value in values {
             if case .list(let list) = value {
-                flat += try flatten(try list.all(), depth: depth - 1, &frame)
+                flat += try flatten(try list.allElements(), depth: depth - 1, &frame)
             } else {
                 flat.append(value)
             }
-            try frame.budget.take(1)
+            try frame.budget.consume(1)
         }
         return flat
     }
 
-    private static let sorting: [Overload] = comparable.flatMap { type -> [Overload] in
+    private static let sortOverloads: [Overload] = comparableTypes.flatMap { type -> [Overload] in
         let name = type.name
         return [
             .member(
-                "sort", "list_\(name)_sort", [.list(type)], .list(type), price: .sort,
-                .one {
-                    let values = try values($1, &$0)
+                "sort", "list_\(name)_sort", [.list(type)], .list(type), costFormula: .sort,
+                .unary {
+                    let values = try elements($1, &$0)
                     return .list(.values(try sort(values, by: values)))
                 }),
             .member(
-                "@sortByAssociatedKeys", "list_\(name)_sortByAssociatedKeys", [list, .list(type)], list,
-                price: .sortByKeys, .two { .list(.values(try sort(try values($1, &$0), by: try values($2, &$0)))) })
+                "@sortByAssociatedKeys", "list_\(name)_sortByAssociatedKeys", [listType, .list(type)], listType,
+                costFormula: .sortByKeys, .binary { .list(.values(try sort(try elements($1, &$0), by: try elements($2, &$0)))) })
         ]
     }
 
@@ -212,28 +214,28 @@ enum ListLibrary {
     private static func containsAll(
         _ list: CELValue, _ other: CELValue, _ frame: inout Frame
     ) throws(CELFailure) -> Bool {
-        let list = CELList.values(try values(list, &frame))
-        for value in try values(other, &frame) where !(try list.contains(value, &frame.budget)) { return false }
+        let list = CELList.values(try elements(list, &frame))
+        for value in try elements(other, &frame) where !(try list.contains(value, &frame.budget)) { return false }
         return true
     }
 
-    private static let sets: [Overload] = [
+    private static let setOverloads: [Overload] = [
         Overload(
-            "sets.contains", "list_sets_contains_list", [list, list], .bool, price: .sets(times: 1),
-            .two {
+            "sets.contains", "list_sets_contains_list", [listType, listType], .bool, costFormula: .setOperation(passes: 1),
+            .binary {
                 .bool(try containsAll($1, $2, &$0))
             }),
         Overload(
-            "sets.equivalent", "list_sets_equivalent_list", [list, list], .bool, price: .sets(times: 2),
-            .two {
-                let isWithin = try containsAll($1, $2, &$0)
-                return .bool(isWithin ? try containsAll($2, $1, &$0) : false)
+            "sets.equivalent", "list_sets_equivalent_list", [listType, listType], .bool, costFormula: .setOperation(passes: 2),
+            .binary {
+                let containsOther = try containsAll($1, $2, &$0)
+                return .bool(containsOther ? try containsAll($2, $1, &$0) : false)
             }),
         Overload(
-            "sets.intersects", "list_sets_intersects_list", [list, list], .bool, price: .sets(times: 1),
-            .two {
-                let other = CELList.values(try values($2, &$0))
-                for value in try values($1, &$0) where try other.contains(value, &$0.budget) { return .bool(true) }
+            "sets.intersects", "list_sets_intersects_list", [listType, listType], .bool, costFormula: .setOperation(passes: 1),
+            .binary {
+                let other = CELList.values(try elements($2, &$0))
+                for value in try elements($1, &$0) where try other.contains(value, &$0.budget) { return .bool(true) }
                 return .bool(false)
             })
     ]

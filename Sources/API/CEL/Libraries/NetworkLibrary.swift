@@ -14,7 +14,7 @@ package struct AddressRange: Sendable, Hashable {
 enum NetworkLibrary {
     private static let ip = CELType.opaque("net.IP", [])
     private static let cidr = CELType.opaque("net.CIDR", [])
-    private static let parsing = Price.text(times: 1, keepsSize: false)
+    private static let parsingCost = CostFormula.stringScan(passes: 1, keepsSize: false)
 
     private static func address(_ value: CELValue) throws(CELFailure) -> IPAddress {
         guard case .address(let address) = value else { throw .noSuchOverload }
@@ -32,8 +32,9 @@ enum NetworkLibrary {
             throw CELFailure("IP address \(name) with zone value is not allowed")
         }
         guard let address = IPAddress(text) else {
+            let reason = parseErrorReason(of: text)
             throw CELFailure(
-                "IP Address \(name) parse error during conversion from string: ParseAddr(\(name)): \(flaw(of: text))")
+                "IP Address \(name) parse error during conversion from string: ParseAddr(\(name)): \(reason)")
         }
         if address.isV4 && text.utf8.contains(UInt8(ascii: ":")) {
             throw CELFailure("IPv4-mapped IPv6 address \(name) is not allowed")
@@ -42,52 +43,53 @@ enum NetworkLibrary {
     }
 
     /// Go's reason why a text is not an IP address.
-    private static func flaw(of text: String) -> String {
+    private static func parseErrorReason(of text: String) -> String {
         let bytes = Array(text.utf8)
-        guard let mark = bytes.first(where: { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }),
-            mark == UInt8(ascii: ".")
+        guard let firstSeparator = bytes.first(where: { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }),
+            firstSeparator == UInt8(ascii: ".")
         else { return "unable to parse IP" }
-        let rest = { (place: Int) in " (at \(Go.quote(String(decoding: bytes[place...], as: UTF8.self))))" }
+        let remainderText = { (offset: Int) in " (at \(Go.quote(String(decoding: bytes[offset...], as: UTF8.self))))" }
         var value: Int?
         var dots = 0
-        for (place, byte) in bytes.enumerated() {
+        for (offset, byte) in bytes.enumerated() {
             if byte == UInt8(ascii: ".") {
-                if value == nil || place == bytes.count - 1 {
-                    return "IPv4 field must have at least one digit" + rest(place)
+                if value == nil || offset == bytes.count - 1 {
+                    return "IPv4 field must have at least one digit" + remainderText(offset)
                 }
                 if dots == 3 { return "IPv4 address too long" }
                 dots += 1
                 value = nil
-            } else if byte &- 48 < 10 {
+            } else if byte.isASCIIDigit {
                 if value == 0 { return "IPv4 field has octet with leading zero" }
                 value = (value ?? 0) * 10 + Int(byte - 48)
                 if let value, value > 255 { return "IPv4 field has value >255" }
             } else {
-                return "unexpected character" + rest(place)
+                return "unexpected character" + remainderText(offset)
             }
         }
         return "IPv4 address too short"
     }
 
     private static func parseNetwork(_ text: String) throws(CELFailure) -> AddressRange {
-        let start = "network address parse error during conversion from string: "
-        let wrong = "\(start)\(start)netip.ParsePrefix(\(Go.quote(text))): "
+        let conversionError = "network address parse error during conversion from string: "
+        // Kubernetes wraps this error twice, so its message repeats the first part.
+        let errorPrefix = "\(conversionError)\(conversionError)netip.ParsePrefix(\(Go.quote(text))): "
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count > 1, let last = parts.last else {
-            throw CELFailure("\(wrong)no '/'")
+            throw CELFailure("\(errorPrefix)no '/'")
         }
-        let isPlain = !last.isEmpty && last.utf8.allSatisfy { $0 &- 48 < 10 } && (last.count == 1 || last.first != "0")
+        let isDecimal = !last.isEmpty && last.utf8.allSatisfy { $0.isASCIIDigit } && (last.count == 1 || last.first != "0")
         guard parts.count == 2, let address = IPAddress(String(parts[0])) else {
-            let before = parts.dropLast().joined(separator: "/")
-            throw CELFailure("\(wrong)ParseAddr(\(Go.quote(before))): \(flaw(of: before))")
+            let addressText = parts.dropLast().joined(separator: "/")
+            throw CELFailure("\(errorPrefix)ParseAddr(\(Go.quote(addressText))): \(parseErrorReason(of: addressText))")
         }
         if address.isV4 && text.utf8.contains(UInt8(ascii: ":")) {
-            throw CELFailure("\(start)IPv4-mapped IPv6 address \(Go.quote(text)) is not allowed")
+            throw CELFailure("\(conversionError)IPv4-mapped IPv6 address \(Go.quote(text)) is not allowed")
         }
-        guard isPlain, let prefix = Int(last) else {
-            throw CELFailure("\(wrong)bad bits after slash: \(Go.quote(String(last)))")
+        guard isDecimal, let prefix = Int(last) else {
+            throw CELFailure("\(errorPrefix)bad bits after slash: \(Go.quote(String(last)))")
         }
-        if prefix > address.family.bits { throw CELFailure("\(wrong)prefix length out of range") }
+        if prefix > address.family.bits { throw CELFailure("\(errorPrefix)prefix length out of range") }
         return AddressRange(address: address, prefix: prefix)
     }
 
@@ -96,10 +98,10 @@ enum NetworkLibrary {
         return .bool(true)
     }
 
-    private static func test(
+    private static func addressPredicate(
         _ function: String, _ id: String, _ body: @escaping @Sendable (IPAddress) -> Bool
     ) -> Overload {
-        .member(function, id, [ip], .bool, .one { _, value in .bool(body(try address(value))) })
+        .member(function, id, [ip], .bool, .unary { _, value in .bool(body(try address(value))) })
     }
 
     private static func contains(_ range: CELValue, _ other: IPAddress) throws(CELFailure) -> CELValue {
@@ -111,71 +113,71 @@ enum NetworkLibrary {
         return .bool(outer.contains(inner))
     }
 
-    static let overloads: [Overload] = addresses + networks
+    static let overloads: [Overload] = addressOverloads + networkOverloads
 
-    private static let addresses: [Overload] = [
+    private static let addressOverloads: [Overload] = [
         Overload(
-            "ip", "string_to_ip", [.string], ip, price: parsing,
-            .one {
-                .address(try parseAddress(try TextLibrary.string($1)))
+            "ip", "string_to_ip", [.string], ip, costFormula: parsingCost,
+            .unary {
+                .address(try parseAddress(try StringLibrary.string($1)))
             }),
         Overload(
-            "isIP", "is_ip", [.string], .bool, price: parsing,
-            .one { _, value in
-                let text = try TextLibrary.string(value)
+            "isIP", "is_ip", [.string], .bool, costFormula: parsingCost,
+            .unary { _, value in
+                let text = try StringLibrary.string(value)
                 return isValid { () throws(CELFailure) in _ = try parseAddress(text) }
             }),
         Overload(
-            "ip.isCanonical", "ip_is_canonical", [.string], .bool, price: .text(times: 2, keepsSize: false),
-            .one { _, value in
-                let text = try TextLibrary.string(value)
+            "ip.isCanonical", "ip_is_canonical", [.string], .bool, costFormula: .stringScan(passes: 2, keepsSize: false),
+            .unary { _, value in
+                let text = try StringLibrary.string(value)
                 return .bool(try parseAddress(text).description == text)
             }),
-        Overload("string", "ip_to_string", [ip], .string, .one { .string(try address($1).description) }),
-        .member("family", "ip_family", [ip], .int, .one { .int(try address($1).isV4 ? 4 : 6) }),
-        test("isUnspecified", "ip_is_unspecified", \.isUnspecified),
-        test("isLoopback", "ip_is_loopback", \.isLoopback),
-        test("isLinkLocalMulticast", "ip_is_link_local_multicast", \.isLinkLocalMulticast),
-        test("isLinkLocalUnicast", "ip_is_link_local_unicast", \.isLinkLocal),
-        test("isGlobalUnicast", "ip_is_global_unicast") { address in
+        Overload("string", "ip_to_string", [ip], .string, .unary { .string(try address($1).description) }),
+        .member("family", "ip_family", [ip], .int, .unary { .int(try address($1).isV4 ? 4 : 6) }),
+        addressPredicate("isUnspecified", "ip_is_unspecified", \.isUnspecified),
+        addressPredicate("isLoopback", "ip_is_loopback", \.isLoopback),
+        addressPredicate("isLinkLocalMulticast", "ip_is_link_local_multicast", \.isLinkLocalMulticast),
+        addressPredicate("isLinkLocalUnicast", "ip_is_link_local_unicast", \.isLinkLocal),
+        addressPredicate("isGlobalUnicast", "ip_is_global_unicast") { address in
             !address.isUnspecified && !address.isLoopback && !address.isMulticast && !address.isLinkLocal
                 && address.v4 != UInt32.max
         }
     ]
 
-    private static let networks: [Overload] = [
+    private static let networkOverloads: [Overload] = [
         Overload(
-            "cidr", "string_to_cidr", [.string], cidr, price: parsing,
-            .one {
-                .network(try parseNetwork(try TextLibrary.string($1)))
+            "cidr", "string_to_cidr", [.string], cidr, costFormula: parsingCost,
+            .unary {
+                .network(try parseNetwork(try StringLibrary.string($1)))
             }),
         Overload(
-            "isCIDR", "is_cidr", [.string], .bool, price: parsing,
-            .one { _, value in
-                let text = try TextLibrary.string(value)
+            "isCIDR", "is_cidr", [.string], .bool, costFormula: parsingCost,
+            .unary { _, value in
+                let text = try StringLibrary.string(value)
                 return isValid { () throws(CELFailure) in _ = try parseNetwork(text) }
             }),
-        Overload("string", "cidr_to_string", [cidr], .string, .one { .string(try network($1).text) }),
-        .member("ip", "cidr_ip", [cidr], ip, .one { .address(try network($1).address) }),
-        .member("prefixLength", "cidr_prefix_length", [cidr], .int, .one { .int(Int64(try network($1).prefix)) }),
+        Overload("string", "cidr_to_string", [cidr], .string, .unary { .string(try network($1).text) }),
+        .member("ip", "cidr_ip", [cidr], ip, .unary { .address(try network($1).address) }),
+        .member("prefixLength", "cidr_prefix_length", [cidr], .int, .unary { .int(Int64(try network($1).prefix)) }),
         .member(
             "masked", "cidr_masked", [cidr], cidr,
-            .one { _, value in
+            .unary { _, value in
                 let network = try network(value)
                 return .network(
                     AddressRange(address: network.range?.address ?? network.address, prefix: network.prefix))
             }),
         .member(
-            "containsIP", "cidr_contains_ip_string", [cidr, .string], .bool, price: .containsAddress(isText: true),
-            .two { try contains($1, try parseAddress(try TextLibrary.string($2))) }),
+            "containsIP", "cidr_contains_ip_string", [cidr, .string], .bool, costFormula: .containsAddress(isString: true),
+            .binary { try contains($1, try parseAddress(try StringLibrary.string($2))) }),
         .member(
-            "containsIP", "cidr_contains_ip_ip", [cidr, ip], .bool, price: .containsAddress(isText: false),
-            .two { try contains($1, try address($2)) }),
+            "containsIP", "cidr_contains_ip_ip", [cidr, ip], .bool, costFormula: .containsAddress(isString: false),
+            .binary { try contains($1, try address($2)) }),
         .member(
-            "containsCIDR", "cidr_contains_cidr_string", [cidr, .string], .bool, price: .containsNetwork(isText: true),
-            .two { try contains($1, try parseNetwork(try TextLibrary.string($2))) }),
+            "containsCIDR", "cidr_contains_cidr_string", [cidr, .string], .bool, costFormula: .containsNetwork(isString: true),
+            .binary { try contains($1, try parseNetwork(try StringLibrary.string($2))) }),
         .member(
-            "containsCIDR", "cidr_contains_cidr", [cidr, cidr], .bool, price: .containsNetwork(isText: false),
-            .two { try contains($1, try network($2)) })
+            "containsCIDR", "cidr_contains_cidr", [cidr, cidr], .bool, costFormula: .containsNetwork(isString: false),
+            .binary { try contains($1, try network($2)) })
     ]
 }

@@ -1,58 +1,59 @@
-// The CEL library for optional values (`a.?b.orValue(1)`), and the overloads under which the macros `transformMap` and
-// `transformMapEntry` are checked.
+// The CEL library for optional values (`typeA.?typeB.orValue(1)`), and the overloads under which the macros
+// `transformMap` and `transformMapEntry` are checked.
 
 enum OptionalLibrary {
-    private static let a = CELType.parameter(0)
-    private static let b = CELType.parameter(1)
-    private static let optional = CELType.optional(a)
+    /// The type parameters of the generic overloads.
+    private static let typeA = CELType.parameter(0)
+    private static let typeB = CELType.parameter(1)
+    private static let optionalA = CELType.optional(typeA)
 
-    static func optional(_ value: CELValue) throws(CELFailure) -> CELValue? {
+    static func wrappedValue(_ value: CELValue) throws(CELFailure) -> CELValue? {
         guard case .optional(let inner) = value else { throw .noSuchOverload }
         return inner
     }
 
     static let overloads: [Overload] = [
-        Overload("optional.of", "optional_of", [a], optional, .one { _, value in .optional(value) }),
+        Overload("optional.of", "optional_of", [typeA], optionalA, .unary { _, value in .optional(value) }),
         Overload(
-            "optional.ofNonZeroValue", "optional_ofNonZeroValue", [a], optional,
-            .one { _, value in
+            "optional.ofNonZeroValue", "optional_ofNonZeroValue", [typeA], optionalA,
+            .unary { _, value in
                 .optional(value.isZero ? nil : value)
             }),
-        Overload("optional.none", "optional_none", [], optional, .none { .optional(nil) }),
+        Overload("optional.none", "optional_none", [], optionalA, .nullary { .optional(nil) }),
         .member(
-            "value", "optional_value", [optional], a,
-            .one { _, value in
-                guard let inner = try optional(value) else { throw CELFailure("optional.none() dereference") }
+            "value", "optional_value", [optionalA], typeA,
+            .unary { _, value in
+                guard let inner = try wrappedValue(value) else { throw CELFailure("optional.none() dereference") }
                 return inner
             }),
         .member(
-            "hasValue", "optional_hasValue", [optional], .bool,
-            .one { _, value in
-                .bool(try optional(value) != nil)
+            "hasValue", "optional_hasValue", [optionalA], .bool,
+            .unary { _, value in
+                .bool(try wrappedValue(value) != nil)
             }),
-        .member("or", "optional_or_optional", [optional, optional], optional, .planned),
-        .member("orValue", "optional_orValue_value", [optional, a], a, .planned),
+        .member("or", "optional_or_optional", [optionalA, optionalA], optionalA, .builtIn),
+        .member("orValue", "optional_orValue_value", [optionalA, typeA], typeA, .builtIn),
         Overload(
-            "optional.unwrap", "optional_unwrap", [.list(optional)], .list(a), .one { _, list in try unwrap(list) }),
-        .member("unwrapOpt", "optional_unwrapOpt", [.list(optional)], .list(a), .one { _, list in try unwrap(list) }),
-        Overload(Operator.optionalSelect, "select_optional_field", [.dynamic, .string], optional, .planned),
-        Overload(Operator.optionalIndex, "list_optindex_optional_int", [.list(a), .int], optional, .planned),
+            "optional.unwrap", "optional_unwrap", [.list(optionalA)], .list(typeA), .unary { _, list in try unwrap(list) }),
+        .member("unwrapOpt", "optional_unwrapOpt", [.list(optionalA)], .list(typeA), .unary { _, list in try unwrap(list) }),
+        Overload(Operator.optionalSelect, "select_optional_field", [.dynamic, .string], optionalA, .builtIn),
+        Overload(Operator.optionalIndex, "list_optindex_optional_int", [.list(typeA), .int], optionalA, .builtIn),
         Overload(
-            Operator.optionalIndex, "optional_list_optindex_optional_int", [.optional(.list(a)), .int], optional,
-            .planned),
-        Overload(Operator.optionalIndex, "map_optindex_optional_value", [.map(a, b), a], .optional(b), .planned),
+            Operator.optionalIndex, "optional_list_optindex_optional_int", [.optional(.list(typeA)), .int], optionalA,
+            .builtIn),
+        Overload(Operator.optionalIndex, "map_optindex_optional_value", [.map(typeA, typeB), typeA], .optional(typeB), .builtIn),
         Overload(
-            Operator.optionalIndex, "optional_map_optindex_optional_value", [.optional(.map(a, b)), a], .optional(b),
-            .planned),
-        Overload(Operator.index, "optional_list_index_int", [.optional(.list(a)), .int], optional, .planned),
-        Overload(Operator.index, "optional_map_index_value", [.optional(.map(a, b)), a], .optional(b), .planned),
-        Overload("cel.@mapInsert", "@mapInsert_map_key_value", [.map(a, b), a, b], .map(a, b), .planned),
-        Overload("cel.@mapInsert", "@mapInsert_map_map", [.map(a, b), .map(a, b)], .map(a, b), .planned)
+            Operator.optionalIndex, "optional_map_optindex_optional_value", [.optional(.map(typeA, typeB)), typeA], .optional(typeB),
+            .builtIn),
+        Overload(Operator.index, "optional_list_index_int", [.optional(.list(typeA)), .int], optionalA, .builtIn),
+        Overload(Operator.index, "optional_map_index_value", [.optional(.map(typeA, typeB)), typeA], .optional(typeB), .builtIn),
+        Overload("cel.@mapInsert", "@mapInsert_map_key_value", [.map(typeA, typeB), typeA, typeB], .map(typeA, typeB), .builtIn),
+        Overload("cel.@mapInsert", "@mapInsert_map_map", [.map(typeA, typeB), .map(typeA, typeB)], .map(typeA, typeB), .builtIn)
     ]
 
     private static func unwrap(_ list: CELValue) throws(CELFailure) -> CELValue {
         var values: [CELValue] = []
-        for value in try ListLibrary.list(list).all() {
+        for value in try ListLibrary.list(list).allElements() {
             guard case .optional(let inner) = value else {
                 throw CELFailure("value \(value.plainText) is not optional")
             }

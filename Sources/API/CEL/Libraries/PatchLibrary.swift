@@ -6,9 +6,9 @@ enum PatchLibrary {
     static let overloads: [Overload] = [
         Overload(
             "jsonpatch.escapeKey", "string_jsonpatch_escapeKey_string", [.string], .string,
-            price: .text(times: 1, keepsSize: true),
-            .one { _, key in
-                let text = try TextLibrary.string(key)
+            costFormula: .stringScan(passes: 1, keepsSize: true),
+            .unary { _, key in
+                let text = try StringLibrary.string(key)
                 return .string(text.replacing("~", with: "~0").replacing("/", with: "~1"))
             })
     ]
@@ -45,22 +45,22 @@ extension CELStructure {
             guard case .structure(let inner) = field("value") else { return nil }
             return inner.typeMismatch
         }
-        var found: [String] = []
-        Self.check(.structure(self), path: typeName, &found)
-        return found.isEmpty ? nil : found.joined(separator: "\n")
+        var mismatches: [String] = []
+        Self.collectMismatches(.structure(self), path: typeName, &mismatches)
+        return mismatches.isEmpty ? nil : mismatches.joined(separator: "\n")
     }
 
-    private static func check(_ value: CELValue, path: String, _ found: inout [String]) {
+    private static func collectMismatches(_ value: CELValue, path: String, _ mismatches: inout [String]) {
         switch value {
         case .structure(let structure):
             if structure.typeName != path {
-                found.append(
+                mismatches.append(
                     "unexpected type name \"\(structure.typeName)\", expected \"\(path)\", which matches field name "
                         + "path from root Object type")
             }
-            for field in structure.fields { check(field.value, path: "\(path).\(field.name)", &found) }
-        case .list(.values(let values)): for value in values { check(value, path: path, &found) }
-        case .map(.entries(let entries)): for value in entries.values { check(value, path: path, &found) }
+            for field in structure.fields { collectMismatches(field.value, path: "\(path).\(field.name)", &mismatches) }
+        case .list(.values(let values)): for value in values { collectMismatches(value, path: path, &mismatches) }
+        case .map(.entries(let entries)): for value in entries.values { collectMismatches(value, path: path, &mismatches) }
         default: break
         }
     }

@@ -10,69 +10,70 @@ enum QuantityLibrary {
     }
 
     private static func parse(_ value: CELValue) throws(CELFailure) -> Quantity {
-        let text = try TextLibrary.string(value)
+        let text = try StringLibrary.string(value)
         do throws(QuantityError) { return try Quantity(parsing: text) } catch { throw CELFailure(error.rawValue) }
     }
 
-    private static func order(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> Int64 {
+    private static func compare(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> Int64 {
         let (a, b) = (try quantity(left), try quantity(right))
         return a < b ? -1 : a == b ? 0 : 1
     }
 
     /// The quantity as an integer; nil if it is not a whole number.
-    private static func whole(_ value: CELValue) throws(CELFailure) -> Int64? {
+    private static func integerValue(_ value: CELValue) throws(CELFailure) -> Int64? {
         let quantity = try quantity(value)
         return quantity.isWhole ? quantity.value : nil
     }
 
-    private static func combined(
+    /// The two overloads of `add` or `sub`: with a quantity and with an integer.
+    private static func arithmeticOverloads(
         _ function: String, _ combine: @escaping @Sendable (Quantity, Quantity) -> Quantity
     ) -> [Overload] {
         [
             .member(
                 function, "quantity_\(function)", [type, type], type,
-                .two { _, left, right in
+                .binary { _, left, right in
                     .quantity(combine(try quantity(left), try quantity(right)))
                 }),
             .member(
                 function, "quantity_\(function)_int", [type, .int], type,
-                .two { _, left, right in
+                .binary { _, left, right in
                     guard case .int(let number) = right else { throw CELFailure.noSuchOverload }
                     return .quantity(combine(try quantity(left), Quantity(number, format: .exponent)))
                 })
         ]
     }
 
-    static let overloads: [Overload] = [plain, combined("add", +), combined("sub", -)].flatMap { $0 }
+    static let overloads: [Overload] = [basicOverloads, arithmeticOverloads("add", +), arithmeticOverloads("sub", -)].flatMap { $0 }
 
-    private static let plain: [Overload] = [
+    private static let basicOverloads: [Overload] = [
         Overload(
-            "quantity", "string_to_quantity", [.string], type, price: .text(times: 1, keepsSize: false),
-            .one {
+            "quantity", "string_to_quantity", [.string], type, costFormula: .stringScan(passes: 1, keepsSize: false),
+            .unary {
                 .quantity(try parse($1))
             }),
         Overload(
-            "isQuantity", "is_quantity_string", [.string], .bool, price: .text(times: 1, keepsSize: false),
-            .one {
-                .bool(Quantity(try TextLibrary.string($1)) != nil)
+            "isQuantity", "is_quantity_string", [.string], .bool, costFormula: .stringScan(passes: 1, keepsSize: false),
+            .unary {
+                .bool(Quantity(try StringLibrary.string($1)) != nil)
             }),
         Overload(
             "sign", "quantity_sign", [type], .int,
-            .one { _, value in
+            .unary { _, value in
                 let quantity = try quantity(value)
                 return .int(quantity.isZero ? 0 : quantity.isNegative ? -1 : 1)
             }),
         .member(
-            "isGreaterThan", "quantity_is_greater_than", [type, type], .bool, .two { .bool(try order($1, $2) > 0) }),
-        .member("isLessThan", "quantity_is_less_than", [type, type], .bool, .two { .bool(try order($1, $2) < 0) }),
-        .member("compareTo", "quantity_compare_to", [type, type], .int, .two { .int(try order($1, $2)) }),
-        .member("asApproximateFloat", "quantity_get_float", [type], .double, .one { .double(try quantity($1).double) }),
+            "isGreaterThan", "quantity_is_greater_than", [type, type], .bool, .binary { .bool(try compare($1, $2) > 0) }),
+        .member("isLessThan", "quantity_is_less_than", [type, type], .bool, .binary { .bool(try compare($1, $2) < 0) }),
+        .member("compareTo", "quantity_compare_to", [type, type], .int, .binary { .int(try compare($1, $2)) }),
+        .member("asApproximateFloat", "quantity_get_float", [type], .double, .unary { .double(try quantity($1).double) }),
         .member(
             "asInteger", "quantity_get_int", [type], .int,
-            .one { _, value in
-                guard let number = try whole(value) else { throw CELFailure("cannot convert value to integer") }
+            .unary { _, value in
+                guard let number = try integerValue(value) else { throw CELFailure("cannot convert value to integer") }
                 return .int(number)
             }),
-        .member("isInteger", "quantity_is_integer", [type], .bool, .one { .bool(try whole($1) != nil) })
+        .member("isInteger", "quantity_is_integer", [type], .bool, .unary { .bool(try integerValue($1) != nil) })
     ]
 }

@@ -8,37 +8,37 @@ enum URLLibrary {
         return url
     }
 
-    private static func part(
+    private static func stringAccessor(
         _ function: String, _ id: String, _ read: @escaping @Sendable (URLReference) -> String
     ) -> Overload {
-        .member(function, id, [type], .string, .one { _, value in .string(read(try url(value))) })
+        .member(function, id, [type], .string, .unary { _, value in .string(read(try url(value))) })
     }
 
     static let overloads: [Overload] = [
         Overload(
-            "url", "string_to_url", [.string], type, price: .text(times: 1, keepsSize: true),
-            .one { _, value in
+            "url", "string_to_url", [.string], type, costFormula: .stringScan(passes: 1, keepsSize: true),
+            .unary { _, value in
                 do throws(CELFailure) {
-                    return .url(try URLReference(try TextLibrary.string(value)))
+                    return .url(try URLReference(try StringLibrary.string(value)))
                 } catch {
                     throw CELFailure("URL parse error during conversion from string: \(error.message)")
                 }
             }),
         Overload(
             "isURL", "is_url_string", [.string], .bool,
-            .one { _, value in
-                let text = try TextLibrary.string(value)
+            .unary { _, value in
+                let text = try StringLibrary.string(value)
                 do { _ = try URLReference(text) } catch { return .bool(false) }
                 return .bool(true)
             }),
-        part("getScheme", "url_get_scheme", \.scheme),
-        part("getHost", "url_get_host", \.host),
-        part("getHostname", "url_get_hostname", \.hostName),
-        part("getPort", "url_get_port") { $0.port ?? "" },
-        part("getEscapedPath", "url_get_escaped_path", \.path),
+        stringAccessor("getScheme", "url_get_scheme", \.scheme),
+        stringAccessor("getHost", "url_get_host", \.host),
+        stringAccessor("getHostname", "url_get_hostname", \.hostName),
+        stringAccessor("getPort", "url_get_port") { $0.port ?? "" },
+        stringAccessor("getEscapedPath", "url_get_escaped_path", \.path),
         .member(
             "getQuery", "url_get_query", [type], .map(.string, .list(.string)),
-            .one { _, value in
+            .unary { _, value in
                 var entries = CELEntries()
                 for parameter in try url(value).parameters {
                     try entries.set(.string(parameter.name), .list(.values(parameter.values.map(CELValue.string))))

@@ -1,134 +1,138 @@
-// Parses regular expressions. Error messages match Go's `regexp`, because clients see them.
+// Parses regular expressions in RE2's syntax for `Pattern`, by recursive descent. Error messages match Go's `regexp`,
+// because clients see them.
 
+/// The syntax tree of a regular expression. `Pattern` compiles it to instructions.
 indirect enum PatternNode {
     case empty
     case scalar(UInt32)
-    case any(takesNewline: Bool)
+    case any(matchesNewline: Bool)
     case set(ScalarSet)
     case assert(Pattern.Assertion)
     case sequence([PatternNode])
-    case choice([PatternNode])
-    case repeated(PatternNode, least: Int, most: Int?, isGreedy: Bool)
+    case alternation([PatternNode])
+    case repeated(PatternNode, minCount: Int, maxCount: Int?, isGreedy: Bool)
 }
 
 struct PatternParser {
     private struct Flags {
         var ignoresCase = false
         var isMultiline = false
-        var dotTakesNewline = false
+        var dotMatchesNewline = false
         var isUngreedy = false
     }
 
     static let repeatMax = 1000
     static let depthMax = 500
+    private static let asciiZero: UInt32 = 48
 
     let text: [Unicode.Scalar]
-    var at = 0
+    var position = 0
     private var flags = Flags()
     private var depth = 0
 
     init(_ text: String) { self.text = Array(text.unicodeScalars) }
 
     static func failure(_ code: String, _ part: some Sequence<Unicode.Scalar>) -> CELFailure {
-        var shown = String.UnicodeScalarView()
-        shown.append(contentsOf: part)
-        return CELFailure("error parsing regexp: \(code): `\(String(shown))`")
+        var scalars = String.UnicodeScalarView()
+        scalars.append(contentsOf: part)
+        return CELFailure("error parsing regexp: \(code): `\(String(scalars))`")
     }
 
-    var next: Unicode.Scalar? { at < text.count ? text[at] : nil }
+    var next: Unicode.Scalar? { position < text.count ? text[position] : nil }
 
-    mutating func take(_ word: String) -> Bool {
-        guard text[at...].starts(with: word.unicodeScalars) else { return false }
-        at += word.unicodeScalars.count
+    /// Advances past `word` and returns true if the pattern continues with it.
+    mutating func consume(_ word: String) -> Bool {
+        guard text[position...].starts(with: word.unicodeScalars) else { return false }
+        position += word.unicodeScalars.count
         return true
     }
 
     mutating func parse() throws(CELFailure) -> PatternNode {
-        let node = try choice()
+        let node = try parseAlternation()
         if next == ")" { throw Self.failure("unexpected )", text) }
         return node
     }
 
-    private mutating func choice() throws(CELFailure) -> PatternNode {
+    private mutating func parseAlternation() throws(CELFailure) -> PatternNode {
         depth += 1
         defer { depth -= 1 }
         if depth > Self.depthMax { throw Self.failure("expression nests too deeply", text) }
-        var branches = [try sequence()]
-        while take("|") { branches.append(try sequence()) }
-        return branches.count == 1 ? branches[0] : .choice(branches)
+        var branches = [try parseSequence()]
+        while consume("|") { branches.append(try parseSequence()) }
+        return branches.count == 1 ? branches[0] : .alternation(branches)
     }
 
-    private mutating func sequence() throws(CELFailure) -> PatternNode {
+    private mutating func parseSequence() throws(CELFailure) -> PatternNode {
         var nodes: [PatternNode] = []
         while let scalar = next, scalar != "|", scalar != ")" {
-            if take("\\Q") {
-                while let literal = next, !take("\\E") {
-                    at += 1
-                    nodes.append(self.literal(literal))
+            // Everything between `\Q` and `\E` is literal.
+            if consume("\\Q") {
+                while let literal = next, !consume("\\E") {
+                    position += 1
+                    nodes.append(literalNode(literal))
                 }
                 continue
             }
-            let start = at
-            guard let atom = try atom() else { continue }
-            nodes.append(try repeated(atom, from: start))
+            guard let atom = try parseAtom() else { continue }
+            nodes.append(try parseRepetitions(atom))
         }
         return nodes.isEmpty ? .empty : nodes.count == 1 ? nodes[0] : .sequence(nodes)
     }
 
-    func literal(_ scalar: Unicode.Scalar) -> PatternNode {
+    func literalNode(_ scalar: Unicode.Scalar) -> PatternNode {
         guard flags.ignoresCase, !ScalarSet.otherCases(scalar).isEmpty else { return .scalar(scalar.value) }
-        return finished(ScalarSet([scalar.value...scalar.value]))
+        return setNode(ScalarSet([scalar.value...scalar.value]))
     }
 
-    private func finished(_ set: ScalarSet) -> PatternNode {
+    private func setNode(_ set: ScalarSet) -> PatternNode {
         var set = set
         set.ignoresCase = flags.ignoresCase
-        set.prepare()
+        set.buildBitmap()
         return .set(set)
     }
 
     /// Parses one atom; nil for a group that only changes the flags.
-    private mutating func atom() throws(CELFailure) -> PatternNode? {
-        let scalar = text[at]
+    private mutating func parseAtom() throws(CELFailure) -> PatternNode? {
+        let scalar = text[position]
         switch scalar {
-        case "(": return try group()
-        case "[": return finished(try bracket())
-        case "\\": return try escape()
+        case "(": return try parseGroup()
+        case "[": return setNode(try parseBracketExpression())
+        case "\\": return try parseEscape()
         case "*", "+", "?": throw Self.failure("missing argument to repetition operator", [scalar])
         case ".":
-            at += 1
-            return .any(takesNewline: flags.dotTakesNewline)
+            position += 1
+            return .any(matchesNewline: flags.dotMatchesNewline)
         case "^":
-            at += 1
+            position += 1
             return .assert(flags.isMultiline ? .lineStart : .textStart)
         case "$":
-            at += 1
+            position += 1
             return .assert(flags.isMultiline ? .lineEnd : .textEnd)
         default:
-            at += 1
-            return literal(scalar)
+            position += 1
+            return literalNode(scalar)
         }
     }
 
-    private mutating func group() throws(CELFailure) -> PatternNode? {
-        let start = at
-        at += 1
-        let outer = flags
-        if take("?") {
-            if take("P<") || take("<") {
-                let name = text[at...].prefix { $0 != ">" }
-                let isGood = name.allSatisfy(ScalarSet.word.contains) && !name.isEmpty && name.endIndex < text.count
-                if !isGood {
+    private mutating func parseGroup() throws(CELFailure) -> PatternNode? {
+        let start = position
+        position += 1
+        let outerFlags = flags
+        if consume("?") {
+            if consume("P<") || consume("<") {
+                let name = text[position...].prefix { $0 != ">" }
+                let isValidName = name.allSatisfy(ScalarSet.word.contains) && !name.isEmpty && name.endIndex < text.count
+                if !isValidName {
                     throw Self.failure("invalid named capture", text[start..<min(text.count, name.endIndex + 1)])
                 }
-                at = name.endIndex + 1
+                position = name.endIndex + 1
             } else if try !readFlags(from: start) {
                 return nil
             }
         }
-        let inner = try choice()
-        guard take(")") else { throw Self.failure("missing closing )", text) }
-        flags = outer
+        let inner = try parseAlternation()
+        guard consume(")") else { throw Self.failure("missing closing )", text) }
+        flags = outerFlags
         return .sequence([inner])
     }
 
@@ -137,148 +141,152 @@ struct PatternParser {
         var isOn = true
         var hasFlag = false
         while let scalar = next {
-            at += 1
+            position += 1
             switch scalar {
             case "i": flags.ignoresCase = isOn
             case "m": flags.isMultiline = isOn
-            case "s": flags.dotTakesNewline = isOn
+            case "s": flags.dotMatchesNewline = isOn
             case "U": flags.isUngreedy = isOn
             case "-" where isOn:
                 isOn = false
                 hasFlag = false
                 continue
             case ":", ")":
-                if !isOn && !hasFlag { throw Self.failure("invalid or unsupported Perl syntax", text[start..<at]) }
+                if !isOn && !hasFlag { throw Self.failure("invalid or unsupported Perl syntax", text[start..<position]) }
                 return scalar == ":"
-            default: throw Self.failure("invalid or unsupported Perl syntax", text[start..<at])
+            default: throw Self.failure("invalid or unsupported Perl syntax", text[start..<position])
             }
             hasFlag = true
         }
         throw Self.failure("missing closing )", text)
     }
 
-    private mutating func repeated(_ atom: PatternNode, from start: Int) throws(CELFailure) -> PatternNode {
+    private mutating func parseRepetitions(_ atom: PatternNode) throws(CELFailure) -> PatternNode {
         var node = atom
         var isRepeated = false
-        var before = at
-        while let (least, most) = try repetition() {
-            let isLazy = take("?")
-            if isRepeated { throw Self.failure("invalid nested repetition operator", text[before..<at]) }
+        let operatorStart = position
+        while let (minCount, maxCount) = try parseRepetitionOperator() {
+            let isLazy = consume("?")
+            if isRepeated { throw Self.failure("invalid nested repetition operator", text[operatorStart..<position]) }
             isRepeated = true
-            node = .repeated(node, least: least, most: most, isGreedy: isLazy == flags.isUngreedy)
-            if Self.size(node) > Self.repeatMax { throw Self.failure("invalid repeat count", text[before..<at]) }
+            node = .repeated(node, minCount: minCount, maxCount: maxCount, isGreedy: isLazy == flags.isUngreedy)
+            if Self.expansionFactor(node) > Self.repeatMax { throw Self.failure("invalid repeat count", text[operatorStart..<position]) }
             if next != "*", next != "+", next != "?", next != "{" { break }
-            before = before == at ? at : before
         }
         return node
     }
 
     /// The largest number of copies that nested repetitions make of any part of the pattern.
-    private static func size(_ node: PatternNode) -> Int {
+    private static func expansionFactor(_ node: PatternNode) -> Int {
         switch node {
-        case .repeated(let inner, let least, let most, _):
-            max(1, most ?? least).multipliedReportingOverflow(by: size(inner)).partialValue
-        case .sequence(let nodes), .choice(let nodes): nodes.reduce(1) { max($0, size($1)) }
+        case .repeated(let inner, let minCount, let maxCount, _):
+            max(1, maxCount ?? minCount).multipliedReportingOverflow(by: expansionFactor(inner)).partialValue
+        case .sequence(let nodes), .alternation(let nodes): nodes.reduce(1) { max($0, expansionFactor($1)) }
         default: 1
         }
     }
 
-    private mutating func repetition() throws(CELFailure) -> (Int, Int?)? {
-        if take("*") { return (0, nil) }
-        if take("+") { return (1, nil) }
-        if take("?") { return (0, 1) }
-        let start = at
-        guard take("{"), let least = number() else {
-            at = start
+    /// Parses `*`, `+`, `?` or `{n,m}`, and returns the minimum and maximum count; the maximum is nil if unbounded.
+    /// Returns nil if no operator follows: a malformed `{` is a literal.
+    private mutating func parseRepetitionOperator() throws(CELFailure) -> (Int, Int?)? {
+        if consume("*") { return (0, nil) }
+        if consume("+") { return (1, nil) }
+        if consume("?") { return (0, 1) }
+        let start = position
+        guard consume("{"), let minCount = parseNumber() else {
+            position = start
             return nil
         }
-        var most: Int? = least
-        if take(",") { most = next == "}" ? nil : number() }
-        guard take("}"), most != nil || text[at - 2] == "," else {
-            at = start
+        var maxCount: Int? = minCount
+        if consume(",") { maxCount = next == "}" ? nil : parseNumber() }
+        guard consume("}"), maxCount != nil || text[position - 2] == "," else {
+            position = start
             return nil
         }
-        if least > Self.repeatMax || most.map({ $0 > Self.repeatMax || $0 < least }) == true {
-            throw Self.failure("invalid repeat count", text[start..<at])
+        if minCount > Self.repeatMax || maxCount.map({ $0 > Self.repeatMax || $0 < minCount }) == true {
+            throw Self.failure("invalid repeat count", text[start..<position])
         }
-        return (least, most)
+        return (minCount, maxCount)
     }
 
-    private mutating func number() -> Int? {
-        let digits = text[at...].prefix { ScalarSet.digit.contains($0) }
+    private mutating func parseNumber() -> Int? {
+        let digits = text[position...].prefix { ScalarSet.digit.contains($0) }
         guard !digits.isEmpty, digits.count == 1 || digits.first != "0" else { return nil }
-        at = digits.endIndex
-        return digits.count > 8 ? Self.repeatMax + 1 : digits.reduce(0) { $0 * 10 + Int($1.value - 48) }
+        position = digits.endIndex
+        // A longer number could overflow, and is above the limit anyway.
+        if digits.count > 8 { return Self.repeatMax + 1 }
+        return digits.reduce(0) { $0 * 10 + Int($1.value - Self.asciiZero) }
     }
 }
 
 // Escapes and bracket expressions.
 extension PatternParser {
-    private mutating func escape() throws(CELFailure) -> PatternNode {
-        let start = at
-        guard at + 1 < text.count else { throw Self.failure("trailing backslash at end of expression", []) }
-        if let set = try namedSet() {
-            var whole = ScalarSet()
-            whole.add(set)
-            whole.prepare()
-            return .set(whole)
+    private mutating func parseEscape() throws(CELFailure) -> PatternNode {
+        let start = position
+        guard position + 1 < text.count else { throw Self.failure("trailing backslash at end of expression", []) }
+        if let set = try parseNamedClass() {
+            var wrapper = ScalarSet()
+            wrapper.add(set)
+            wrapper.buildBitmap()
+            return .set(wrapper)
         }
-        switch text[at + 1] {
-        case "A": at += 2; return .assert(.textStart)
-        case "z": at += 2; return .assert(.textEnd)
-        case "b": at += 2; return .assert(.wordEdge)
-        case "B": at += 2; return .assert(.noWordEdge)
+        switch text[position + 1] {
+        case "A": position += 2; return .assert(.textStart)
+        case "z": position += 2; return .assert(.textEnd)
+        case "b": position += 2; return .assert(.wordBoundary)
+        case "B": position += 2; return .assert(.notWordBoundary)
         default: break
         }
-        guard let scalar = Unicode.Scalar(try escapedScalar()) else {
-            throw Self.failure("invalid escape sequence", text[start..<at])
+        guard let scalar = Unicode.Scalar(try parseEscapedScalar()) else {
+            throw Self.failure("invalid escape sequence", text[start..<position])
         }
-        return literal(scalar)
+        return literalNode(scalar)
     }
 
     /// Parses a class such as `\d`, `\pL` or `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are
     /// refused.
-    private mutating func namedSet() throws(CELFailure) -> ScalarSet? {
-        guard at + 1 < text.count, text[at] == "\\" else { return nil }
-        let letter = text[at + 1]
-        let plain: [Unicode.Scalar: ScalarSet] = ["d": .digit, "s": .space, "w": .word]
+    private mutating func parseNamedClass() throws(CELFailure) -> ScalarSet? {
+        guard position + 1 < text.count, text[position] == "\\" else { return nil }
+        let letter = text[position + 1]
+        let perlClasses: [Unicode.Scalar: ScalarSet] = ["d": .digit, "s": .space, "w": .word]
+        // Setting bit 0x20 lowercases an ASCII letter. An uppercase letter negates the class.
         let lower = Unicode.Scalar(letter.value | 0x20) ?? letter
-        if letter.isASCII, var set = plain[lower] {
-            at += 2
+        if letter.isASCII, var set = perlClasses[lower] {
+            position += 2
             set.isNegated = letter != lower
-            set.prepare()
+            set.buildBitmap()
             return set
         }
         guard letter == "p" || letter == "P" else { return nil }
-        let start = at
-        at += 2
-        var name: ArraySlice<Unicode.Scalar> = text[at...].prefix(1)
+        let start = position
+        position += 2
+        var name: ArraySlice<Unicode.Scalar> = text[position...].prefix(1)
         if name.first == "{" {
-            name = text[(at + 1)...].prefix { $0 != "}" }
-            at = name.endIndex
+            name = text[(position + 1)...].prefix { $0 != "}" }
+            position = name.endIndex
         }
-        at = min(at + 1, text.count)
+        position = min(position + 1, text.count)
         var isNegated = letter == "P"
         if name.first == "^" {
             name = name.dropFirst()
             isNegated.toggle()
         }
-        var shown = String.UnicodeScalarView()
-        shown.append(contentsOf: name)
-        guard ScalarSet.categoryNames.contains(String(shown)) else {
-            throw Self.failure("invalid character class range", text[start..<at])
+        var scalars = String.UnicodeScalarView()
+        scalars.append(contentsOf: name)
+        guard ScalarSet.categoryNames.contains(String(scalars)) else {
+            throw Self.failure("invalid character class range", text[start..<position])
         }
         var set = ScalarSet()
-        set.add(category: String(shown), isNegated: isNegated)
-        set.prepare()
+        set.add(category: String(scalars), isNegated: isNegated)
+        set.buildBitmap()
         return set
     }
 
-    private mutating func escapedScalar() throws(CELFailure) -> UInt32 {
-        let start = at
-        at += 1
+    private mutating func parseEscapedScalar() throws(CELFailure) -> UInt32 {
+        let start = position
+        position += 1
         guard let scalar = next else { throw Self.failure("trailing backslash at end of expression", []) }
-        at += 1
+        position += 1
         let controls: [Unicode.Scalar: UInt32] = ["a": 7, "f": 12, "t": 9, "n": 10, "r": 13, "v": 11]
         if let control = controls[scalar] { return control }
         switch scalar {
@@ -286,28 +294,29 @@ extension PatternParser {
             // A single digit other than 0 would be a back-reference.
             let isOctal = scalar == "0" || next.map { ("0"..."7").contains($0) } == true
             guard isOctal else { break }
-            var value = scalar.value - 48
-            while let digit = next, ("0"..."7").contains(digit), at < start + 4 {
-                value = value * 8 + digit.value - 48
-                at += 1
+            var value = scalar.value - Self.asciiZero
+            while let digit = next, ("0"..."7").contains(digit), position < start + 4 {
+                value = value * 8 + digit.value - Self.asciiZero
+                position += 1
             }
             return value
-        case "x": if let value = hexadecimal() { return value }
+        case "x": if let value = parseHexEscape() { return value }
         case _ where scalar.isASCII && !ScalarSet.word.contains(scalar): return scalar.value
         default: break
         }
-        throw Self.failure("invalid escape sequence", text[start..<at])
+        throw Self.failure("invalid escape sequence", text[start..<position])
     }
 
-    private mutating func hexadecimal() -> UInt32? {
-        let isLong = take("{")
-        let digits = text[at...].prefix { $0.properties.isASCIIHexDigit }.prefix(isLong ? 8 : 2)
-        at = digits.endIndex
-        guard isLong ? take("}") && !digits.isEmpty : digits.count == 2 else { return nil }
+    private mutating func parseHexEscape() -> UInt32? {
+        let hasBraces = consume("{")
+        let digits = text[position...].prefix { $0.properties.isASCIIHexDigit }.prefix(hasBraces ? 8 : 2)
+        position = digits.endIndex
+        guard hasBraces ? consume("}") && !digits.isEmpty : digits.count == 2 else { return nil }
         return digits.reduce(0) { $0 << 4 | (UInt32(String($1), radix: 16) ?? 0) }
     }
 
-    private static let posix: [String: [ClosedRange<UInt32>]] = [
+    /// The ASCII ranges of classes such as `[:alpha:]`.
+    private static let posixClasses: [String: [ClosedRange<UInt32>]] = [
         "alnum": [48...57, 65...90, 97...122], "alpha": [65...90, 97...122], "ascii": [0...127],
         "blank": [9...9, 32...32],
         "cntrl": [0...31, 127...127], "digit": [48...57], "graph": [33...126], "lower": [97...122], "print": [32...126],
@@ -315,56 +324,57 @@ extension PatternParser {
         "word": [48...57, 65...90, 95...95, 97...122], "xdigit": [48...57, 65...70, 97...102]
     ]
 
-    private mutating func bracket() throws(CELFailure) -> ScalarSet {
-        let start = at
-        at += 1
+    private mutating func parseBracketExpression() throws(CELFailure) -> ScalarSet {
+        let start = position
+        position += 1
         var set = ScalarSet()
-        set.isNegated = take("^")
+        set.isNegated = consume("^")
+        // A `]` in the first position is a literal.
         var isFirst = true
         while isFirst || next != "]" {
             isFirst = false
             guard next != nil else { throw Self.failure("missing closing ]", text[start...]) }
-            var named = try posixSet()
-            if named == nil { named = try namedSet() }
+            var named = try parsePOSIXClass()
+            if named == nil { named = try parseNamedClass() }
             if let named {
                 set.add(named)
                 continue
             }
-            let rangeStart = at
-            let low = try bracketScalar()
+            let rangeStart = position
+            let low = try parseBracketScalar()
             var high = low
-            if next == "-", at + 1 < text.count, text[at + 1] != "]" {
-                at += 1
-                high = try bracketScalar()
-                if high < low { throw Self.failure("invalid character class range", text[rangeStart..<at]) }
+            if next == "-", position + 1 < text.count, text[position + 1] != "]" {
+                position += 1
+                high = try parseBracketScalar()
+                if high < low { throw Self.failure("invalid character class range", text[rangeStart..<position]) }
             }
             set.add(low...high)
         }
-        at += 1
+        position += 1
         return set
     }
 
-    private mutating func posixSet() throws(CELFailure) -> ScalarSet? {
-        guard text[at...].starts(with: "[:".unicodeScalars) else { return nil }
-        var end = at + 2
+    private mutating func parsePOSIXClass() throws(CELFailure) -> ScalarSet? {
+        guard text[position...].starts(with: "[:".unicodeScalars) else { return nil }
+        var end = position + 2
         while end + 1 < text.count, !(text[end] == ":" && text[end + 1] == "]") { end += 1 }
         guard end + 1 < text.count else { return nil }
-        var shown = String.UnicodeScalarView()
-        shown.append(contentsOf: text[(at + 2)..<end])
-        var name = String(shown)
+        var scalars = String.UnicodeScalarView()
+        scalars.append(contentsOf: text[(position + 2)..<end])
+        var name = String(scalars)
         let isNegated = name.hasPrefix("^")
         if isNegated { name.removeFirst() }
-        guard let ranges = Self.posix[name] else {
-            throw Self.failure("invalid character class range", text[at..<(end + 2)])
+        guard let ranges = Self.posixClasses[name] else {
+            throw Self.failure("invalid character class range", text[position..<(end + 2)])
         }
-        at = end + 2
+        position = end + 2
         return ScalarSet(ranges, isNegated: isNegated)
     }
 
-    private mutating func bracketScalar() throws(CELFailure) -> UInt32 {
+    private mutating func parseBracketScalar() throws(CELFailure) -> UInt32 {
         guard let scalar = next else { throw Self.failure("missing closing ]", text) }
-        if scalar == "\\" { return try escapedScalar() }
-        at += 1
+        if scalar == "\\" { return try parseEscapedScalar() }
+        position += 1
         return scalar.value
     }
 }

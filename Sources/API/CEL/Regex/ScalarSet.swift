@@ -4,51 +4,53 @@ struct ScalarSet: Sendable {
     private var ranges: [ClosedRange<UInt32>] = []
     private var categories: [(category: String, isNegated: Bool)] = []
     /// Nested classes, such as `\d` inside brackets.
-    private var others: [ScalarSet] = []
+    private var nestedSets: [ScalarSet] = []
     var isNegated = false
     var ignoresCase = false
-    /// A table of the first 128 characters, for fast look-ups.
-    private var ascii: (UInt64, UInt64) = (0, 0)
+    /// One bit for each ASCII character, for fast look-ups: 0 to 63 in `low`, 64 to 127 in `high`.
+    private var asciiBitmap: (low: UInt64, high: UInt64) = (0, 0)
 
     init(_ ranges: [ClosedRange<UInt32>] = [], isNegated: Bool = false) {
         self.ranges = ranges
         self.isNegated = isNegated
-        prepare()
+        buildBitmap()
     }
 
+    // `\d` is `[0-9]`, `\s` is `[\t\n\f\r ]`, and `\w` is `[0-9A-Z_a-z]`.
     static let digit = ScalarSet([48...57])
     static let space = ScalarSet([9...10, 12...13, 32...32])
     static let word = ScalarSet([48...57, 65...90, 95...95, 97...122])
 
     mutating func add(_ range: ClosedRange<UInt32>) { ranges.append(range) }
-    mutating func add(_ set: ScalarSet) { others.append(set) }
+    mutating func add(_ set: ScalarSet) { nestedSets.append(set) }
     mutating func add(category: String, isNegated: Bool) { categories.append((category, isNegated)) }
 
-    /// Builds the ASCII table. Call it when the set is complete.
-    mutating func prepare() {
-        ascii = (0, 0)
+    /// Builds the ASCII bitmap. Call it when the set is complete.
+    mutating func buildBitmap() {
+        asciiBitmap = (0, 0)
         for value in UInt32(0)..<128 {
-            guard let scalar = Unicode.Scalar(value), search(scalar) else { continue }
-            if value < 64 { ascii.0 |= 1 << UInt64(value) } else { ascii.1 |= 1 << UInt64(value - 64) }
+            guard let scalar = Unicode.Scalar(value), containsWithoutBitmap(scalar) else { continue }
+            if value < 64 { asciiBitmap.low |= 1 << UInt64(value) } else { asciiBitmap.high |= 1 << UInt64(value - 64) }
         }
     }
 
     func contains(_ scalar: Unicode.Scalar) -> Bool {
         let value = scalar.value
-        if value < 64 { return ascii.0 >> UInt64(value) & 1 == 1 }
-        if value < 128 { return ascii.1 >> UInt64(value - 64) & 1 == 1 }
-        return search(scalar)
+        if value < 64 { return (asciiBitmap.low >> UInt64(value)) & 1 == 1 }
+        if value < 128 { return (asciiBitmap.high >> UInt64(value - 64)) & 1 == 1 }
+        return containsWithoutBitmap(scalar)
     }
 
-    private func search(_ scalar: Unicode.Scalar) -> Bool {
-        var isIn = has(scalar)
-        if !isIn, ignoresCase { isIn = Self.otherCases(scalar).contains(where: has) }
-        return isIn != isNegated
+    private func containsWithoutBitmap(_ scalar: Unicode.Scalar) -> Bool {
+        var isMember = isListed(scalar)
+        if !isMember, ignoresCase { isMember = Self.otherCases(scalar).contains(where: isListed) }
+        return isMember != isNegated
     }
 
-    private func has(_ scalar: Unicode.Scalar) -> Bool {
-        ranges.contains { $0.contains(scalar.value) } || others.contains { $0.contains(scalar) }
-            || categories.contains { $0.isNegated != Self.isIn(scalar, $0.category) }
+    /// Whether a range, nested class or category has the character, regardless of `isNegated` and `ignoresCase`.
+    private func isListed(_ scalar: Unicode.Scalar) -> Bool {
+        ranges.contains { $0.contains(scalar.value) } || nestedSets.contains { $0.contains(scalar) }
+            || categories.contains { $0.isNegated != Self.isInCategory(scalar, $0.category) }
     }
 
     static func otherCases(_ scalar: Unicode.Scalar) -> [Unicode.Scalar] {
@@ -57,8 +59,8 @@ struct ScalarSet: Sendable {
         }.filter { $0 != scalar }
     }
 
-    private static func isIn(_ scalar: Unicode.Scalar, _ category: String) -> Bool {
-        category == "Any" || names(scalar.properties.generalCategory).contains(category)
+    private static func isInCategory(_ scalar: Unicode.Scalar, _ category: String) -> Bool {
+        category == "Any" || abbreviations(scalar.properties.generalCategory).contains(category)
     }
 
     static let categoryNames: Set<String> = [
@@ -66,7 +68,8 @@ struct ScalarSet: Sendable {
         "Pe", "Pi", "Pf", "Po", "S", "Sm", "Sc", "Sk", "So", "Z", "Zs", "Zl", "Zp", "C", "Cc", "Cf", "Co", "Cs"
     ]
 
-    private static func names(_ category: Unicode.GeneralCategory) -> [String] {
+    /// The two-letter name of a category and the one-letter name of its group: `Lu` and `L`.
+    private static func abbreviations(_ category: Unicode.GeneralCategory) -> [String] {
         let name =
             switch category {
             case .uppercaseLetter: "Lu"

@@ -1,5 +1,5 @@
 // The syntax tree of a CEL expression, after macro expansion. It contains only literals, names, selections, calls,
-// constructors and folds (comprehensions). It exists only during compilation, and the type checker writes its results
+// constructors and comprehensions. It exists only during compilation, and the type checker writes its results
 // into the nodes. A node may be referenced twice (`optMap` reads its target twice), so the tree stays linear in the
 // size of the source.
 
@@ -7,13 +7,13 @@ final class Expression {
     indirect enum Kind {
         case literal(CELValue)
         case name(String)
-        /// A field selection `a.b`. With `isTest` it is `has(a.b)`, which only checks that the field exists.
-        case select(Expression, field: String, isTest: Bool)
+        /// A field selection `a.b`. With `isPresenceTest` it is `has(a.b)`, which only checks that the field exists.
+        case select(Expression, field: String, isPresenceTest: Bool)
         case call(String, target: Expression?, arguments: [Expression])
         case list([Element])
         case map([Entry])
         case structure(String, [Field])
-        case fold(Fold)
+        case comprehension(Comprehension)
         /// Replaces an expression in which an error was reported.
         case invalid
     }
@@ -39,8 +39,8 @@ final class Expression {
     }
 
     /// The macro that a comprehension came from. The evaluator implements each macro directly, while the checker and
-    /// the cost estimator use the generic parts of `Fold`.
-    enum Purpose {
+    /// the cost estimator use the generic parts of `Comprehension`.
+    enum MacroKind {
         case all(Expression)
         case exists(Expression)
         case existsOne(Expression)
@@ -56,13 +56,13 @@ final class Expression {
 
     /// A comprehension. `accumulator` starts as `initial`. For each element of `range`, while `condition` holds, it
     /// becomes the value of `step`. Then `result` is evaluated.
-    struct Fold {
-        let purpose: Purpose
+    struct Comprehension {
+        let macroKind: MacroKind
         let range: Expression
-        /// The loop variable: a list's element or a map's key. If there is a `second` variable, this one is the index
+        /// The loop variable: a list's element or a map's key. If there is a `secondVariable`, this one is the index
         /// or key, and the second is the value.
         let variable: String
-        let second: String?
+        let secondVariable: String?
         let accumulator: String
         let initial: Expression
         let condition: Expression
@@ -83,7 +83,7 @@ final class Expression {
     var type: CELType?
     var overloads: [Overload] = []
     /// Whether the checker has replaced the type variables in `type`.
-    var isSettled = false
+    var isTypeFinal = false
     /// If the node is the name of a type, such as `int`, that type as a value.
     var constant: CELValue?
 
@@ -92,24 +92,25 @@ final class Expression {
         self.offset = offset
         var height = 0
         var nesting = 0
-        Self.eachChild(kind) { child in
+        Self.forEachChild(kind) { child in
             height = max(height, child.height)
             nesting = max(nesting, child.nesting)
         }
         self.height = height + 1
-        self.nesting = nesting + (Self.nests(kind) ? 1 : 0)
+        self.nesting = nesting + (Self.countsAsNesting(kind) ? 1 : 0)
     }
 
-    private static func nests(_ kind: Kind) -> Bool {
+    private static func countsAsNesting(_ kind: Kind) -> Bool {
         switch kind {
         case .select: true
         case .call(let function, let target, _):
-            target != nil || function.hasPrefix("_") && function != Operator.and && function != Operator.or
+            // The names of infix operators begin with an underscore, as in `_+_`.
+            target != nil || (function.hasPrefix("_") && function != Operator.and && function != Operator.or)
         default: false
         }
     }
 
-    static func eachChild(_ kind: Kind, _ visit: (Expression) -> Void) {
+    static func forEachChild(_ kind: Kind, _ visit: (Expression) -> Void) {
         switch kind {
         case .literal, .name, .invalid: break
         case .select(let operand, _, _): visit(operand)
@@ -123,8 +124,8 @@ final class Expression {
                 visit(entry.value)
             }
         case .structure(_, let fields): fields.forEach { visit($0.value) }
-        case .fold(let fold):
-            [fold.range, fold.initial, fold.condition, fold.step, fold.result].forEach(visit)
+        case .comprehension(let comprehension):
+            [comprehension.range, comprehension.initial, comprehension.condition, comprehension.step, comprehension.result].forEach(visit)
         }
     }
 
@@ -147,10 +148,10 @@ enum Operator {
     static let less = "_<_", lessEquals = "_<=_", greater = "_>_", greaterEquals = "_>=_"
     static let notStrictlyFalse = "@not_strictly_false"
 
-    static let relations: [Symbol: String] = [
+    static let relational: [Symbol: String] = [
         .less: less, .lessEquals: lessEquals, .greater: greater, .greaterEquals: greaterEquals, .equals: equals,
         .notEquals: notEquals, .in: `in`
     ]
-    static let sums: [Symbol: String] = [.plus: add, .minus: subtract]
-    static let products: [Symbol: String] = [.times: multiply, .divide: divide, .modulo: modulo]
+    static let additive: [Symbol: String] = [.plus: add, .minus: subtract]
+    static let multiplicative: [Symbol: String] = [.times: multiply, .divide: divide, .modulo: modulo]
 }

@@ -3,7 +3,7 @@
 
 struct Lexer {
     private let source: Source
-    private var at = 0
+    private var position = 0
     private(set) var tokens: [Token] = []
     private(set) var problems: [Problem] = []
 
@@ -14,35 +14,35 @@ struct Lexer {
     }
 
     private func peek(_ offset: Int = 0) -> Unicode.Scalar? {
-        let place = at + offset
-        return place < source.scalars.count ? source.scalars[place] : nil
+        let index = position + offset
+        return index < source.scalars.count ? source.scalars[index] : nil
     }
 
     private mutating func next() -> Token? {
         while true {
-            skipBlanks()
+            skipWhitespaceAndComments()
             guard let first = peek() else { return nil }
-            let start = at
-            if let kind = scan(first) { return Token(kind: kind, range: start..<at) }
-            reject(from: start)
+            let start = position
+            if let kind = scan(first) { return Token(kind: kind, range: start..<position) }
+            reportInvalidToken(from: start)
         }
     }
 
     /// Reports the text from `start` through the current character as an invalid token, and continues after it.
-    private mutating func reject(from start: Int) {
-        let end = min(at + 1, source.scalars.count)
+    private mutating func reportInvalidToken(from start: Int) {
+        let end = min(position + 1, source.scalars.count)
         problems.append(
             Problem(
                 offset: start, message: "Syntax error: token recognition error at: '\(source.text(start..<end))'"))
-        at = end
+        position = end
     }
 
-    private mutating func skipBlanks() {
+    private mutating func skipWhitespaceAndComments() {
         while let scalar = peek() {
             if " \t\r\n\u{0C}".unicodeScalars.contains(scalar) {
-                at += 1
+                position += 1
             } else if scalar == "/", peek(1) == "/" {
-                while let inside = peek(), inside != "\n" { at += 1 }
+                while let inside = peek(), inside != "\n" { position += 1 }
             } else {
                 return
             }
@@ -51,16 +51,16 @@ struct Lexer {
 
     private mutating func scan(_ first: Unicode.Scalar) -> Token.Kind? {
         if let quote = quotedStart() { return scanQuoted(quote) }
-        if Self.isLetter(first) { return word() }
-        if Self.isDigit(first) || first == "." && peek(1).map(Self.isDigit) == true { return number() }
-        if first == "`" { return escapedIdentifier() }
-        return symbol(first)
+        if Self.isLetter(first) { return scanWord() }
+        if Self.isDigit(first) || (first == "." && peek(1).map(Self.isDigit) == true) { return scanNumber() }
+        if first == "`" { return scanEscapedIdentifier() }
+        return scanSymbol(first)
     }
 
-    private mutating func word() -> Token.Kind {
-        let start = at
-        while let scalar = peek(), Self.isLetter(scalar) || Self.isDigit(scalar) { at += 1 }
-        switch source.text(start..<at) {
+    private mutating func scanWord() -> Token.Kind {
+        let start = position
+        while let scalar = peek(), Self.isLetter(scalar) || Self.isDigit(scalar) { position += 1 }
+        switch source.text(start..<position) {
         case "in": return .symbol(.in)
         case "true": return .symbol(.true)
         case "false": return .symbol(.false)
@@ -69,78 +69,78 @@ struct Lexer {
         }
     }
 
-    private mutating func escapedIdentifier() -> Token.Kind? {
-        let start = at
-        at += 1
+    private mutating func scanEscapedIdentifier() -> Token.Kind? {
+        let start = position
+        position += 1
         while let scalar = peek(),
             Self.isLetter(scalar) || Self.isDigit(scalar) || "./- ".unicodeScalars.contains(scalar)
-        { at += 1 }
-        guard peek() == "`", at > start + 1 else { return nil }
-        at += 1
+        { position += 1 }
+        guard peek() == "`", position > start + 1 else { return nil }
+        position += 1
         return .escapedIdentifier
     }
 
-    private mutating func symbol(_ first: Unicode.Scalar) -> Token.Kind? {
-        if let second = peek(1), let found = Symbol(rawValue: String(first) + String(second)), found != .in {
-            at += 2
-            return .symbol(found)
+    private mutating func scanSymbol(_ first: Unicode.Scalar) -> Token.Kind? {
+        if let second = peek(1), let symbol = Symbol(rawValue: String(first) + String(second)), symbol != .in {
+            position += 2
+            return .symbol(symbol)
         }
-        if let found = Symbol(rawValue: String(first)) {
-            at += 1
-            return .symbol(found)
+        if let symbol = Symbol(rawValue: String(first)) {
+            position += 1
+            return .symbol(symbol)
         }
         // `=`, `&` and `|` could begin a token, so the error covers the character after them too.
-        if "=&|".unicodeScalars.contains(first) { at += 1 }
+        if "=&|".unicodeScalars.contains(first) { position += 1 }
         return nil
     }
 
     private static func isLetter(_ scalar: Unicode.Scalar) -> Bool {
-        scalar == "_" || (scalar.value | 0x20) &- 0x61 < 26 && scalar.isASCII
+        scalar == "_" || (scalar >= "a" && scalar <= "z") || (scalar >= "A" && scalar <= "Z")
     }
 
-    private static func isDigit(_ scalar: Unicode.Scalar) -> Bool { scalar.value &- 48 < 10 }
+    private static func isDigit(_ scalar: Unicode.Scalar) -> Bool { scalar >= "0" && scalar <= "9" }
     private static func isHexDigit(_ scalar: Unicode.Scalar) -> Bool { scalar.properties.isASCIIHexDigit }
 }
 
 // Numbers.
 extension Lexer {
-    private mutating func digits() {
-        while let scalar = peek(), Self.isDigit(scalar) { at += 1 }
+    private mutating func skipDigits() {
+        while let scalar = peek(), Self.isDigit(scalar) { position += 1 }
     }
 
-    private mutating func number() -> Token.Kind {
+    private mutating func scanNumber() -> Token.Kind {
         if peek() == "0", peek(1) == "x", peek(2).map(Self.isHexDigit) == true {
-            at += 2
-            while let scalar = peek(), Self.isHexDigit(scalar) { at += 1 }
-            return unsignedMark() ? .uint : .int
+            position += 2
+            while let scalar = peek(), Self.isHexDigit(scalar) { position += 1 }
+            return consumeUnsignedSuffix() ? .uint : .int
         }
-        digits()
+        skipDigits()
         var isDouble = false
         if peek() == ".", peek(1).map(Self.isDigit) == true {
-            at += 1
-            digits()
+            position += 1
+            skipDigits()
             isDouble = true
         }
         if peek() == "e" || peek() == "E" {
-            let signed = peek(1) == "+" || peek(1) == "-"
-            if peek(signed ? 2 : 1).map(Self.isDigit) == true {
-                at += signed ? 2 : 1
-                digits()
+            let hasSign = peek(1) == "+" || peek(1) == "-"
+            if peek(hasSign ? 2 : 1).map(Self.isDigit) == true {
+                position += hasSign ? 2 : 1
+                skipDigits()
                 isDouble = true
             }
         }
         if isDouble { return .double }
-        return unsignedMark() ? .uint : .int
+        return consumeUnsignedSuffix() ? .uint : .int
     }
 
-    private mutating func unsignedMark() -> Bool {
+    private mutating func consumeUnsignedSuffix() -> Bool {
         guard peek() == "u" || peek() == "U" else { return false }
-        at += 1
+        position += 1
         return true
     }
 }
 
-// Texts and bytes.
+// String and bytes literals.
 extension Lexer {
     private struct QuotedStart {
         let quote: Unicode.Scalar
@@ -153,9 +153,9 @@ extension Lexer {
     /// The prefix and opening quote of the string or bytes literal at the current position; nil if none begins here.
     private func quotedStart() -> QuotedStart? {
         let isBytes = peek() == "b" || peek() == "B"
-        let next = isBytes ? 1 : 0
-        let isRaw = peek(next) == "r" || peek(next) == "R"
-        let prefix = next + (isRaw ? 1 : 0)
+        let rawMarkerOffset = isBytes ? 1 : 0
+        let isRaw = peek(rawMarkerOffset) == "r" || peek(rawMarkerOffset) == "R"
+        let prefix = rawMarkerOffset + (isRaw ? 1 : 0)
         guard let quote = peek(prefix), quote == "\"" || quote == "'" else { return nil }
         return QuotedStart(quote: quote, prefix: prefix, isBytes: isBytes, isRaw: isRaw)
     }
@@ -163,55 +163,55 @@ extension Lexer {
     /// Scans a quoted literal; nil if it is unterminated or has an invalid escape.
     private mutating func scanQuoted(_ start: QuotedStart) -> Token.Kind? {
         let kind: Token.Kind = start.isBytes ? .bytes : .string
-        at += start.prefix + 1
-        let inner = at
+        position += start.prefix + 1
+        let contentStart = position
         guard peek() == start.quote, peek(1) == start.quote else {
-            return scanBody(start.quote, isRaw: start.isRaw, isLong: false) ? kind : nil
+            return scanBody(start.quote, isRaw: start.isRaw, isTripleQuoted: false) ? kind : nil
         }
-        at += 2
+        position += 2
         // Without a closing triple quote, the first two quotes are an empty string and another token follows.
-        if !scanBody(start.quote, isRaw: start.isRaw, isLong: true) { at = inner + 1 }
+        if !scanBody(start.quote, isRaw: start.isRaw, isTripleQuoted: true) { position = contentStart + 1 }
         return kind
     }
 
-    private mutating func scanBody(_ quote: Unicode.Scalar, isRaw: Bool, isLong: Bool) -> Bool {
+    private mutating func scanBody(_ quote: Unicode.Scalar, isRaw: Bool, isTripleQuoted: Bool) -> Bool {
         while let scalar = peek() {
-            if scalar == quote, !isLong || peek(1) == quote && peek(2) == quote {
-                at += isLong ? 3 : 1
+            if scalar == quote, !isTripleQuoted || (peek(1) == quote && peek(2) == quote) {
+                position += isTripleQuoted ? 3 : 1
                 return true
             }
-            if !isLong, scalar == "\n" || scalar == "\r" { return false }
+            if !isTripleQuoted, scalar == "\n" || scalar == "\r" { return false }
             if scalar == "\\", !isRaw {
                 guard scanEscape() else { return false }
             } else {
-                at += 1
+                position += 1
             }
         }
         return false
     }
 
-    /// Scans an escape sequence. If it is invalid, returns false and leaves `at` at the offending character.
+    /// Scans an escape sequence. If it is invalid, returns false and leaves `position` at the offending character.
     private mutating func scanEscape() -> Bool {
-        at += 1
+        position += 1
         guard let scalar = peek() else { return false }
         switch scalar {
         case "a", "b", "f", "n", "r", "t", "v", "\"", "'", "\\", "?", "`":
-            at += 1
+            position += 1
             return true
         case "x", "X": return scanDigits(2, Self.isHexDigit)
         case "u": return scanDigits(4, Self.isHexDigit)
         case "U": return scanDigits(8, Self.isHexDigit)
-        case "0", "1", "2", "3": return scanDigits(2) { $0.value &- 48 < 8 }
+        case "0", "1", "2", "3": return scanDigits(2) { $0 >= "0" && $0 <= "7" }
         default: return false
         }
     }
 
-    /// Skips the character at `at` and `count` digits after it.
-    private mutating func scanDigits(_ count: Int, _ fits: (Unicode.Scalar) -> Bool) -> Bool {
-        at += 1
+    /// Skips the character at `position` and `count` digits after it.
+    private mutating func scanDigits(_ count: Int, _ isValidDigit: (Unicode.Scalar) -> Bool) -> Bool {
+        position += 1
         for _ in 0..<count {
-            guard let scalar = peek(), fits(scalar) else { return false }
-            at += 1
+            guard let scalar = peek(), isValidDigit(scalar) else { return false }
+            position += 1
         }
         return true
     }

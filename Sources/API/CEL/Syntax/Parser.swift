@@ -16,7 +16,8 @@ struct Parser {
     let source: Source
     let options: Options
     let tokens: [Token]
-    var at = 0
+    /// The index of the next token.
+    var position = 0
     var depth = 0
     var problems: [Problem]
 
@@ -29,61 +30,61 @@ struct Parser {
     }
 
     static func parse(_ source: Source, _ options: Options) throws(CELCompileError) -> Expression {
-        guard source.scalars.count <= CELLimits.textMax else {
-            let message =
-                "expression code point size exceeds limit: size: \(source.scalars.count), limit \(CELLimits.textMax)"
+        guard source.scalars.count <= CELLimits.expressionLengthMax else {
+            let limit = CELLimits.expressionLengthMax
+            let message = "expression code point size exceeds limit: size: \(source.scalars.count), limit \(limit)"
             throw CELCompileError([Problem(offset: -1, message: message)], in: source)
         }
         var parser = Parser(source, options)
         let expression: Expression?
-        do throws(Stop) { expression = try parser.whole() } catch { expression = nil }
+        do throws(Stop) { expression = try parser.parseToEnd() } catch { expression = nil }
         guard let expression, parser.problems.isEmpty else { throw CELCompileError(parser.problems, in: source) }
         return expression
     }
 
-    private mutating func whole() throws(Stop) -> Expression {
-        let expression = try expression()
+    private mutating func parseToEnd() throws(Stop) -> Expression {
+        let expression = try parseExpression()
         if token.kind == .end { return expression }
-        throw tokens[at + 1].kind == .end ? unwanted("<EOF>") : mismatched("<EOF>")
+        throw tokens[position + 1].kind == .end ? extraneousInput("<EOF>") : mismatchedInput("<EOF>")
     }
 
-    var token: Token { tokens[at] }
+    var token: Token { tokens[position] }
 
-    func isNext(_ symbol: Symbol) -> Bool { tokens[at].kind == .symbol(symbol) }
+    func isNext(_ symbol: Symbol) -> Bool { tokens[position].kind == .symbol(symbol) }
 
     /// Consumes and returns the next token if it is this symbol.
-    mutating func take(_ symbol: Symbol) -> Token? {
+    mutating func consume(_ symbol: Symbol) -> Token? {
         guard isNext(symbol) else { return nil }
-        defer { at += 1 }
-        return tokens[at]
+        defer { position += 1 }
+        return tokens[position]
     }
 
     /// Consumes a token that must follow. As in upstream's parser, one missing or extra token is reported and parsing
     /// continues; any other mismatch stops it.
     mutating func expect(_ symbol: Symbol) throws(Stop) -> Token {
-        if let token = take(symbol) { return token }
-        let wrong = token
-        if at + 1 < tokens.count, tokens[at + 1].kind == .symbol(symbol) {
-            problem("extraneous input '\(shownToken)' expecting '\(symbol.rawValue)'")
-            at += 2
-        } else if symbol == .colon ? startsExpression(at) : endsExpression(at) {
-            problem("missing '\(symbol.rawValue)' at '\(shownToken)'")
+        if let token = consume(symbol) { return token }
+        let unexpectedToken = token
+        if position + 1 < tokens.count, tokens[position + 1].kind == .symbol(symbol) {
+            reportSyntaxError("extraneous input '\(tokenText)' expecting '\(symbol.rawValue)'")
+            position += 2
+        } else if symbol == .colon ? startsExpression(position) : endsExpression(position) {
+            reportSyntaxError("missing '\(symbol.rawValue)' at '\(tokenText)'")
         } else {
-            throw mismatched("'\(symbol.rawValue)'")
+            throw mismatchedInput("'\(symbol.rawValue)'")
         }
-        return wrong
+        return unexpectedToken
     }
 
     /// Consumes the closing bracket of a list, map or object constructor.
-    mutating func close(_ symbol: Symbol) throws(Stop) {
-        if take(symbol) != nil { return }
-        let follows = at + 1 < tokens.count && [.symbol(symbol), .symbol(.comma)].contains(tokens[at + 1].kind)
-        throw follows ? unwanted("{'\(symbol.rawValue)', ','}") : mismatched("{'\(symbol.rawValue)', ','}")
+    mutating func expectClosing(_ symbol: Symbol) throws(Stop) {
+        if consume(symbol) != nil { return }
+        let hasOneExtraToken = position + 1 < tokens.count && [.symbol(symbol), .symbol(.comma)].contains(tokens[position + 1].kind)
+        throw hasOneExtraToken ? extraneousInput("{'\(symbol.rawValue)', ','}") : mismatchedInput("{'\(symbol.rawValue)', ','}")
     }
 
-    func startsExpression(_ place: Int) -> Bool {
-        guard place < tokens.count else { return false }
-        switch tokens[place].kind {
+    func startsExpression(_ tokenIndex: Int) -> Bool {
+        guard tokenIndex < tokens.count else { return false }
+        switch tokens[tokenIndex].kind {
         case .identifier, .int, .uint, .double, .string, .bytes: return true
         case .symbol(let symbol):
             return [.openBracket, .openBrace, .openParen, .dot, .minus, .not, .true, .false, .null].contains(symbol)
@@ -91,40 +92,42 @@ struct Parser {
         }
     }
 
-    private func endsExpression(_ place: Int) -> Bool {
-        if case .symbol(let symbol) = tokens[place].kind {
+    private func endsExpression(_ tokenIndex: Int) -> Bool {
+        if case .symbol(let symbol) = tokens[tokenIndex].kind {
             return ![.openBrace, .openParen, .not, .true, .false, .null].contains(symbol)
         }
-        return tokens[place].kind == .end
+        return tokens[tokenIndex].kind == .end
     }
 
+    /// The tokens that can begin an expression, as cel-go's messages list them.
     static let expressionStart =
         "{'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', "
         + "NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}"
 
-    private var shownToken: String { token.kind == .end ? "<EOF>" : source.text(token.range) }
+    private var tokenText: String { token.kind == .end ? "<EOF>" : source.text(token.range) }
 
-    private mutating func problem(_ message: String) {
+    private mutating func reportSyntaxError(_ message: String) {
         problems.append(Problem(offset: token.range.lowerBound, message: "Syntax error: \(message)"))
     }
 
-    mutating func mismatched(_ expected: String) -> Stop {
-        problem("mismatched input '\(shownToken)' expecting \(expected)")
+    mutating func mismatchedInput(_ expected: String) -> Stop {
+        reportSyntaxError("mismatched input '\(tokenText)' expecting \(expected)")
         return Stop()
     }
 
-    mutating func unwanted(_ expected: String) -> Stop {
-        problem("extraneous input '\(shownToken)' expecting \(expected)")
+    mutating func extraneousInput(_ expected: String) -> Stop {
+        reportSyntaxError("extraneous input '\(tokenText)' expecting \(expected)")
         return Stop()
     }
 
     /// Reports that no name follows a dot.
-    mutating func noField() -> Stop {
-        if [.symbol(.true), .symbol(.false), .symbol(.null)].contains(token.kind) { return mismatched("IDENTIFIER") }
-        problem("no viable alternative at input '.\(token.kind == .end ? "" : shownToken)'")
+    mutating func missingFieldName() -> Stop {
+        if [.symbol(.true), .symbol(.false), .symbol(.null)].contains(token.kind) { return mismatchedInput("IDENTIFIER") }
+        reportSyntaxError("no viable alternative at input '.\(token.kind == .end ? "" : tokenText)'")
         return Stop()
     }
 
+    /// Reports an error and returns the value to throw. An offset of -1 means the whole expression.
     mutating func fail(_ message: String, at offset: Int) -> Stop {
         problems.append(Problem(offset: offset, message: message))
         return Stop()
@@ -137,90 +140,92 @@ struct Parser {
     }
 
     /// Makes a node of the tree; throws if it is nested too deeply.
-    mutating func node(_ kind: Expression.Kind, at offset: Int) throws(Stop) -> Expression {
-        try checked(Expression(kind, at: offset))
+    mutating func makeNode(_ kind: Expression.Kind, at offset: Int) throws(Stop) -> Expression {
+        try checkDepth(Expression(kind, at: offset))
     }
 
-    mutating func checked(_ made: Expression) throws(Stop) -> Expression {
+    mutating func checkDepth(_ node: Expression) throws(Stop) -> Expression {
         // The tree's height has a higher limit, because macros and brackets add levels that `nesting` does not count.
-        if made.nesting > CELLimits.depthMax || made.height > 4 * CELLimits.depthMax {
+        if node.nesting > CELLimits.depthMax || node.height > 4 * CELLimits.depthMax {
             throw fail("max recursion depth exceeded", at: -1)
         }
-        return made
+        return node
     }
 }
 
 // Operators, from the lowest to the highest precedence.
 extension Parser {
-    mutating func expression() throws(Stop) -> Expression {
+    mutating func parseExpression() throws(Stop) -> Expression {
         depth += 1
         defer { depth -= 1 }
         guard depth <= CELLimits.depthMax else {
             throw fail("expression recursion limit exceeded: \(CELLimits.depthMax)", at: -1)
         }
-        let condition = try logic(.or)
-        guard let mark = take(.question) else { return condition }
-        let yes = try logic(.or)
+        let condition = try parseLogical(.or)
+        guard let operatorToken = consume(.question) else { return condition }
+        let whenTrue = try parseLogical(.or)
         _ = try expect(.colon)
-        let no = try expression()
-        return try call(Operator.conditional, [condition, yes, no], at: mark)
+        let whenFalse = try parseExpression()
+        return try makeCall(Operator.conditional, [condition, whenTrue, whenFalse], at: operatorToken)
     }
 
-    private mutating func call(
+    private mutating func makeCall(
         _ function: String, _ arguments: [Expression], at token: Token
     ) throws(Stop) -> Expression {
-        try node(.call(function, target: nil, arguments: arguments), at: token.range.lowerBound)
+        try makeNode(.call(function, target: nil, arguments: arguments), at: token.range.lowerBound)
     }
 
     /// Parses `a || b || c` or `a && b && c`, depending on `symbol`.
-    private mutating func logic(_ symbol: Symbol) throws(Stop) -> Expression {
-        var terms = [symbol == .or ? try logic(.and) : try binary(0)]
-        var operators: [Int] = []
-        while let mark = take(symbol) {
-            operators.append(mark.range.lowerBound)
-            terms.append(symbol == .or ? try logic(.and) : try binary(0))
+    private mutating func parseLogical(_ symbol: Symbol) throws(Stop) -> Expression {
+        var terms = [symbol == .or ? try parseLogical(.and) : try parseBinary(0)]
+        var operatorOffsets: [Int] = []
+        while let operatorToken = consume(symbol) {
+            operatorOffsets.append(operatorToken.range.lowerBound)
+            terms.append(symbol == .or ? try parseLogical(.and) : try parseBinary(0))
         }
-        if operators.isEmpty { return terms[0] }
-        return try balanced(symbol == .or ? Operator.or : Operator.and, terms[...], operators[...])
+        if operatorOffsets.isEmpty { return terms[0] }
+        return try balancedTree(symbol == .or ? Operator.or : Operator.and, terms[...], operatorOffsets[...])
     }
 
-    private mutating func balanced(
-        _ function: String, _ terms: ArraySlice<Expression>, _ operators: ArraySlice<Int>
+    /// Joins the terms with one operator, splitting in the middle so that the depth is logarithmic.
+    private mutating func balancedTree(
+        _ function: String, _ terms: ArraySlice<Expression>, _ operatorOffsets: ArraySlice<Int>
     ) throws(Stop) -> Expression {
-        if operators.isEmpty { return terms[terms.startIndex] }
-        let middle = operators.count / 2
-        let left = try balanced(function, terms.prefix(middle + 1), operators.prefix(middle))
-        let right = try balanced(function, terms.dropFirst(middle + 1), operators.dropFirst(middle + 1))
-        let offset = operators[operators.startIndex + middle]
-        return try node(.call(function, target: nil, arguments: [left, right]), at: offset)
+        if operatorOffsets.isEmpty { return terms[terms.startIndex] }
+        let middle = operatorOffsets.count / 2
+        let left = try balancedTree(function, terms.prefix(middle + 1), operatorOffsets.prefix(middle))
+        let right = try balancedTree(function, terms.dropFirst(middle + 1), operatorOffsets.dropFirst(middle + 1))
+        let offset = operatorOffsets[operatorOffsets.startIndex + middle]
+        return try makeNode(.call(function, target: nil, arguments: [left, right]), at: offset)
     }
 
-    private static let levels = [Operator.relations, Operator.sums, Operator.products]
+    private static let precedenceLevels = [Operator.relational, Operator.additive, Operator.multiplicative]
 
-    /// Parses left-associative binary operators of one precedence level, which is an index into `levels`.
-    private mutating func binary(_ level: Int) throws(Stop) -> Expression {
-        if level == Self.levels.count { return try unary() }
-        var left = try binary(level + 1)
-        while case .symbol(let symbol) = token.kind, let function = Self.levels[level][symbol] {
-            let mark = token
-            at += 1
-            let right = try binary(level + 1)
-            left = try call(function, [left, right], at: mark)
+    /// Parses left-associative binary operators of one precedence level, which is an index into `precedenceLevels`.
+    private mutating func parseBinary(_ level: Int) throws(Stop) -> Expression {
+        if level == Self.precedenceLevels.count { return try parseUnary() }
+        var left = try parseBinary(level + 1)
+        while case .symbol(let symbol) = token.kind, let function = Self.precedenceLevels[level][symbol] {
+            let operatorToken = token
+            position += 1
+            let right = try parseBinary(level + 1)
+            left = try makeCall(function, [left, right], at: operatorToken)
         }
         return left
     }
 
-    private mutating func unary() throws(Stop) -> Expression {
+    private mutating func parseUnary() throws(Stop) -> Expression {
         for (symbol, function) in [(Symbol.not, Operator.not), (.minus, Operator.negate)] {
             guard isNext(symbol) else { continue }
             let first = token
             // A single minus before a number belongs to the number.
-            if symbol == .minus, [.int, .double].contains(tokens[at + 1].kind) { break }
+            if symbol == .minus, [.int, .double].contains(tokens[position + 1].kind) { break }
             var count = 0
-            while take(symbol) != nil { count += 1 }
-            let operand = try member(isSigned: false)
-            return count % 2 == 0 ? operand : try call(function, [operand], at: first)
+            while consume(symbol) != nil { count += 1 }
+            let operand = try parseMember(allowsSign: false)
+            // Two negations cancel each other.
+            return count % 2 == 0 ? operand : try makeCall(function, [operand], at: first)
         }
-        return try member(isSigned: true)
+        return try parseMember(allowsSign: true)
     }
 }

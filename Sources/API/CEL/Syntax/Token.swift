@@ -1,4 +1,4 @@
-// The tokens of a CEL expression.
+// The tokens of a CEL expression, which `Lexer` produces and `Parser` reads.
 
 struct Token {
     enum Kind: Hashable {
@@ -15,8 +15,8 @@ struct Token {
 }
 
 enum Symbol: String, CaseIterable {
-    case equals = "==", notEquals = "!=", `in` = "in", less = "<", lessEquals = "<=", greaterEquals = ">=", greater =
-        ">"
+    case equals = "==", notEquals = "!=", `in` = "in"
+    case less = "<", lessEquals = "<=", greaterEquals = ">=", greater = ">"
     case and = "&&", or = "||"
     case openBracket = "[", closeBracket = "]", openBrace = "{", closeBrace = "}", openParen = "(", closeParen = ")"
     case dot = ".", comma = ",", minus = "-", not = "!", question = "?", colon = ":"

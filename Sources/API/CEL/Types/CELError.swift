@@ -27,7 +27,7 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 
     /// Handles an error in one operand of `&&`, `||`, `all` or `exists`. An ordinary error may still be overridden by
     /// another operand, so the first such error is returned. A cost or interruption error is thrown.
-    static func absorbed(_ error: any Error, after first: CELFailure?) throws(CELFailure) -> CELFailure {
+    static func deferOrThrow(_ error: any Error, after first: CELFailure?) throws(CELFailure) -> CELFailure {
         let failure = CELFailure(error)
         if failure.kind != .value { throw failure }
         return first ?? failure
@@ -50,16 +50,17 @@ package struct CELIssue: Sendable, Hashable {
 /// The error for an expression that does not compile.
 package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// Longer lines are not repeated in the description.
-    static let lineMax = 16_384
+    static let lineLengthMax = 16_384
     static let issuesMax = 100
 
     package let issues: [CELIssue]
     private let source: Source
     /// Used instead of issues when the expression is well formed but has a wrong type or can never run.
-    private var verdict: String?
+    private var overallMessage: String?
 
     /// `problems` have their offsets in the text and may be in any order.
     init(_ problems: [Problem], in source: Source) {
+        // Sort by position in the source, then by the order of reporting.
         let sorted = problems.enumerated().sorted { ($0.element.offset, $0.offset) < ($1.element.offset, $1.offset) }
         issues = sorted.prefix(Self.issuesMax).map { source.issue($0.element) }
         self.source = source
@@ -68,32 +69,33 @@ package struct CELCompileError: Error, Sendable, CustomStringConvertible {
     /// The error for an expression whose result has none of the expected types.
     init(result: CELType, expected: [CELType], _ source: Source) {
         self.init([], in: source)
-        let names = expected.map(\.declared)
-        let wanted = names.count == 1 ? names[0] : "one of [\(names.joined(separator: " "))]"
-        verdict = "must evaluate to \(wanted) but got \(result.declared)"
+        let names = expected.map(\.declaredName)
+        let expectedText = names.count == 1 ? names[0] : "one of [\(names.joined(separator: " "))]"
+        overallMessage = "must evaluate to \(expectedText) but got \(result.declaredName)"
     }
 
     /// The error for an expression that would fail with every input.
-    init(flaw: CELFailure, _ source: Source) {
+    init(constantFailure: CELFailure, _ source: Source) {
         self.init([], in: source)
-        verdict = "program instantiation failed: \(flaw.message)"
+        overallMessage = "program instantiation failed: \(constantFailure.message)"
     }
 
     /// Each issue with its source line and a caret under its column, in upstream's format.
-    package var description: String { verdict ?? issues.map(text).joined(separator: "\n") }
+    package var description: String { overallMessage ?? issues.map(format).joined(separator: "\n") }
 
     /// The message that Kubernetes shows when it rejects the object with this expression.
-    package var detail: String { verdict ?? "compilation failed: \(description)" }
+    package var detail: String { overallMessage ?? "compilation failed: \(description)" }
 
-    private func text(_ issue: CELIssue) -> String {
-        let head = "ERROR: <input>:\(issue.line):\(issue.column): \(issue.message)"
-        guard let line = source.line(issue.line), line.count <= Self.lineMax else { return head }
-        var mark = ""
-        for scalar in line.prefix(max(0, issue.column - 1)) { mark += scalar.isASCII ? "." : "\u{FF0E}" }
+    private func format(_ issue: CELIssue) -> String {
+        let heading = "ERROR: <input>:\(issue.line):\(issue.column): \(issue.message)"
+        guard let line = source.line(issue.line), line.count <= Self.lineLengthMax else { return heading }
+        // Like cel-go, use a full-width dot or caret under a non-ASCII character, to keep the caret aligned.
+        var padding = ""
+        for scalar in line.prefix(max(0, issue.column - 1)) { padding += scalar.isASCII ? "." : "\u{FF0E}" }
         let isWide = line.dropFirst(max(0, issue.column - 1)).first.map { !$0.isASCII } ?? false
-        var shown = String.UnicodeScalarView()
-        shown.append(contentsOf: line.map { $0 == "\t" ? " " : $0 })
-        return "\(head)\n | \(String(shown))\n | \(mark)\(isWide ? "\u{FF3E}" : "^")"
+        var sourceLine = String.UnicodeScalarView()
+        sourceLine.append(contentsOf: line.map { $0 == "\t" ? " " : $0 })
+        return "\(heading)\n | \(String(sourceLine))\n | \(padding)\(isWide ? "\u{FF3E}" : "^")"
     }
 }
 
@@ -121,6 +123,7 @@ struct Source: Sendable {
         return CELIssue(message: problem.message, line: line, column: problem.offset - lineStarts[line - 1] + 1)
     }
 
+    /// The line with this number, counted from 1; nil if there is none.
     func line(_ number: Int) -> ArraySlice<Unicode.Scalar>? {
         guard lineStarts.indices.contains(number - 1) else { return nil }
         let end = lineStarts.indices.contains(number) ? lineStarts[number] - 1 : scalars.count

@@ -20,7 +20,7 @@ package enum CELLimits {
     package static let requestBytesMax: Int64 = 3 * 1024 * 1024
 
     /// The maximum length of an expression, in characters.
-    static let textMax = 100_000
+    static let expressionLengthMax = 100_000
     /// The deepest nesting of an expression.
     static let depthMax = 250
     /// The limit on the elementary steps of one evaluation, such as reading a character or comparing a value. Beyond it

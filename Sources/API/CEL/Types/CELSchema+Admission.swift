@@ -5,8 +5,8 @@ import API
 extension CELSchema {
     /// The schema of the variable `request`.
     package static let admissionRequest: CELSchema = {
-        let kind = fields("kubernetes.GroupVersionKind", ["group", "version", "kind"])
-        let resource = fields("kubernetes.GroupVersionResource", ["group", "version", "resource"])
+        let kind = objectOfStrings("kubernetes.GroupVersionKind", ["group", "version", "kind"])
+        let resource = objectOfStrings("kubernetes.GroupVersionResource", ["group", "version", "resource"])
         let user = object(
             "kubernetes.UserInfo",
             [
@@ -14,10 +14,10 @@ extension CELSchema {
                 Property(name: "groups", schema: .list(.string)),
                 Property(name: "extra", schema: .map(.list(.string)))
             ])
-        let texts = ["subResource", "requestSubResource", "name", "namespace", "operation"]
+        let stringFields = ["subResource", "requestSubResource", "name", "namespace", "operation"]
         return object(
             "kubernetes.AdmissionRequest",
-            texts.map { Property(name: $0, schema: .string) } + [
+            stringFields.map { Property(name: $0, schema: .string) } + [
                 Property(name: "kind", schema: kind), Property(name: "requestKind", schema: kind),
                 Property(name: "resource", schema: resource), Property(name: "requestResource", schema: resource),
                 Property(name: "userInfo", schema: user), Property(name: "dryRun", schema: .bool),
@@ -32,10 +32,10 @@ extension CELSchema {
             ["status", "type", "message", "reason"].map { Property(name: $0, schema: .string) } + [
                 Property(name: "lastTransitionTime", schema: .timestamp)
             ])
-        let texts = ["name", "generateName", "namespace", "UID", "resourceVersion"]
+        let stringFields = ["name", "generateName", "namespace", "UID", "resourceVersion"]
         let metadata = object(
             "kubernetes.NamespaceMetadata",
-            texts.map { Property(name: $0, schema: .string) } + [
+            stringFields.map { Property(name: $0, schema: .string) } + [
                 Property(name: "labels", schema: .map(.string)), Property(name: "annotations", schema: .map(.string)),
                 Property(name: "creationTimestamp", schema: .timestamp),
                 Property(name: "deletionTimestamp", schema: .timestamp),
@@ -54,7 +54,7 @@ extension CELSchema {
             ])
     }()
 
-    private static func fields(_ name: String, _ texts: [String]) -> CELSchema {
-        object(name, texts.map { Property(name: $0, schema: .string) })
+    private static func objectOfStrings(_ name: String, _ stringFields: [String]) -> CELSchema {
+        object(name, stringFields.map { Property(name: $0, schema: .string) })
     }
 }

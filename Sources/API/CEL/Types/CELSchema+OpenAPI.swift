@@ -7,9 +7,9 @@ extension CELSchema {
     /// Converts an OpenAPI schema; nil if expressions cannot read such data. At the root of a resource, `apiVersion`,
     /// `kind` and the object's name always exist. `name` is the name of the root's type.
     package convenience init?(openAPI schema: JSON, isResourceRoot: Bool, name: String = "selfType") {
-        guard let made = OpenAPISchema(schema, isResourceRoot: isResourceRoot).declared(name) else { return nil }
+        guard let converted = OpenAPISchema(schema, isResourceRoot: isResourceRoot).convert(name) else { return nil }
         self.init(
-            made.shape, made.type, sizeMax: made.sizeMax, bytesMin: made.bytesMin, isNullable: made.isNullable)
+            converted.shape, converted.type, sizeMax: converted.sizeMax, bytesMin: converted.bytesMin, isNullable: converted.isNullable)
     }
 
     /// The highest number of times that data of this schema can occur in one request.
@@ -17,6 +17,9 @@ extension CELSchema {
 }
 
 private struct OpenAPISchema {
+    /// The largest request without the two quotes or brackets around a value.
+    private static let contentBytesMax: Int64 = CELLimits.requestBytesMax - 2
+
     let json: JSON
     let isResourceRoot: Bool
 
@@ -27,15 +30,16 @@ private struct OpenAPISchema {
 
     private var isNullable: Bool { json["nullable"]?.bool == true }
 
-    func declared(_ name: String) -> CELSchema? {
+    /// The CEL schema of this value, with `name` as its type name; nil if expressions cannot read it.
+    func convert(_ name: String) -> CELSchema? {
         if json["x-kubernetes-int-or-string"]?.bool == true {
             return CELSchema(
-                .intOrString, .dynamic, sizeMax: textMax(CELLimits.requestBytesMax - 2), isNullable: isNullable)
+                .intOrString, .dynamic, sizeMax: stringBytesMax(Self.contentBytesMax), isNullable: isNullable)
         }
         switch json["type"]?.string {
-        case "array": return list(name)
-        case "object": return object(name)
-        case "string": return text()
+        case "array": return convertArray(name)
+        case "object": return convertObject(name)
+        case "string": return convertString()
         case "boolean": return CELSchema(.bool, .bool, bytesMin: 4, isNullable: isNullable)
         case "number": return CELSchema(.double, .double, isNullable: isNullable)
         case "integer": return CELSchema(.int, .int, isNullable: isNullable)
@@ -45,41 +49,44 @@ private struct OpenAPISchema {
 
     private func limit(_ key: String) -> Int64? { json[key]?.int.map { max(0, $0) } }
 
-    /// The maximum size of a string in bytes: `maxLength` times 4, because a character can have four bytes. `unlimited`
-    /// is used if there is no `maxLength`.
-    private func textMax(_ unlimited: Int64) -> Int64 {
-        limit("maxLength").map { $0.multipliedReportingOverflow(by: 4).overflow ? .max : $0 * 4 } ?? unlimited
+    /// The maximum size of a string in bytes: `maxLength` times 4, because a character can have four bytes.
+    /// `defaultBytes` is used if there is no `maxLength`.
+    private func stringBytesMax(_ defaultBytes: Int64) -> Int64 {
+        limit("maxLength").map { $0.multipliedReportingOverflow(by: 4).overflow ? .max : $0 * 4 } ?? defaultBytes
     }
 
-    private func list(_ name: String) -> CELSchema? {
-        guard let items = json["items"], let element = OpenAPISchema(items).declared("\(name).@idx") else { return nil }
+    private func convertArray(_ name: String) -> CELSchema? {
+        guard let items = json["items"], let element = OpenAPISchema(items).convert("\(name).@idx") else { return nil }
         let identity: CELSchema.ListIdentity =
             switch json["x-kubernetes-list-type"]?.string {
             case "set": .set
             case "map": .map(keys: json["x-kubernetes-list-map-keys"]?.elements.compactMap(\.string) ?? [])
             default: .ordered
             }
-        let sizeMax = limit("maxItems") ?? (CELLimits.requestBytesMax - 2) / (element.bytesMin + 1)
+        // Each element is followed by a comma.
+        let sizeMax = limit("maxItems") ?? Self.contentBytesMax / (element.bytesMin + 1)
         return .list(element, identity: identity, sizeMax: sizeMax, isNullable: isNullable)
     }
 
-    private func object(_ name: String) -> CELSchema? {
+    private func convertObject(_ name: String) -> CELSchema? {
         if case .object = json["additionalProperties"], let values = json["additionalProperties"] {
-            guard let value = OpenAPISchema(values).declared("\(name).@elem") else { return nil }
-            let sizeMax = limit("maxProperties") ?? (CELLimits.requestBytesMax - 2) / (value.bytesMin + 6)
+            guard let value = OpenAPISchema(values).convert("\(name).@elem") else { return nil }
+            // Kubernetes counts 6 more bytes per entry, for a short key in quotes, a colon and a comma.
+            let sizeMax = limit("maxProperties") ?? Self.contentBytesMax / (value.bytesMin + 6)
             return .map(value, sizeMax: sizeMax, isNullable: isNullable)
         }
         let required = Set(json["required"]?.elements.compactMap(\.string) ?? [])
         var bytesMin: Int64 = 2
-        var found: [CELSchema.Property] = []
+        var convertedProperties: [CELSchema.Property] = []
         for member in properties {
             let path = "\(name).\(PropertyName.escape(member.key) ?? member.key)"
-            guard let schema = OpenAPISchema(member.value).declared(path) else { continue }
-            found.append(CELSchema.Property(name: member.key, schema: schema))
+            guard let schema = OpenAPISchema(member.value).convert(path) else { continue }
+            convertedProperties.append(CELSchema.Property(name: member.key, schema: schema))
             guard required.contains(member.key), member.value["default"] == nil else { continue }
+            // 4 bytes for the quotes around the name, the colon and the comma.
             bytesMin += Int64(member.key.utf8.count) + schema.bytesMin + 4
         }
-        return .object(name, found, bytesMin: bytesMin, isNullable: isNullable)
+        return .object(name, convertedProperties, bytesMin: bytesMin, isNullable: isNullable)
     }
 
     /// The schema's properties. At the root of a resource, `apiVersion`, `kind`, `metadata.name` and
@@ -92,27 +99,28 @@ private struct OpenAPISchema {
             && metadata?["type"] == "object" && metadata?["properties", "name", "type"] == "string"
             && metadata?["properties", "generateName", "type"] == "string"
         if !isResourceRoot || isComplete { return properties }
-        let text: JSON = ["type": "string"]
-        properties["kind"] = text
-        properties["apiVersion"] = text
-        properties["metadata"] = ["type": "object", "properties": ["name": text, "generateName": text]]
+        let stringSchema: JSON = ["type": "string"]
+        properties["kind"] = stringSchema
+        properties["apiVersion"] = stringSchema
+        properties["metadata"] = ["type": "object", "properties": ["name": stringSchema, "generateName": stringSchema]]
         return properties
     }
 
-    private func text() -> CELSchema {
+    private func convertString() -> CELSchema {
         let isNullable = isNullable
         switch json["format"]?.string {
         case "byte":
-            let sizeMax = limit("maxLength") ?? CELLimits.requestBytesMax - 2
+            let sizeMax = limit("maxLength") ?? Self.contentBytesMax
             return CELSchema(.bytes, .bytes, sizeMax: sizeMax, bytesMin: 2, isNullable: isNullable)
+        // These sizes are Kubernetes' constants for the longest and shortest JSON text of each format.
         case "duration": return CELSchema(.duration, .duration, sizeMax: 32, bytesMin: 3, isNullable: isNullable)
         case "date": return CELSchema(.date, .timestamp, sizeMax: 12, bytesMin: 12, isNullable: isNullable)
         case "date-time": return CELSchema(.timestamp, .timestamp, sizeMax: 32, bytesMin: 21, isNullable: isNullable)
         default: break
         }
-        let choices = json["enum"]?.elements ?? []
-        let longest = choices.compactMap { $0.string.map { Int64($0.utf8.count) } }.max() ?? 0
-        let sizeMax = textMax(choices.isEmpty ? CELLimits.requestBytesMax - 2 : longest)
+        let enumValues = json["enum"]?.elements ?? []
+        let longest = enumValues.compactMap { $0.string.map { Int64($0.utf8.count) } }.max() ?? 0
+        let sizeMax = stringBytesMax(enumValues.isEmpty ? Self.contentBytesMax : longest)
         return CELSchema(.string, .string, sizeMax: sizeMax, bytesMin: 2, isNullable: isNullable)
     }
 }

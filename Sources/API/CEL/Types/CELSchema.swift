@@ -16,7 +16,7 @@ package final class CELSchema: Sendable {
         /// The properties by their names in expressions (`PropertyName.escape`).
         case object([String: Property])
         /// Values that the embedding program provides, rather than data of an object.
-        case foreign
+        case external
     }
 
     /// The list's `x-kubernetes-list-type`, which determines how `==` and `+` work. `ordered` stands for `atomic`.
@@ -40,7 +40,7 @@ package final class CELSchema: Sendable {
     package let type: CELType
     /// The maximum number of elements, members or bytes; -1 if there is no limit.
     let sizeMax: Int64
-    /// The smallest size of such data in JSON, in bytes.
+    /// The smallest size of such data in JSON, in bytes: 4 for `true`, 2 for `""` or `[]`.
     package let bytesMin: Int64
     let isNullable: Bool
 
@@ -64,7 +64,7 @@ package final class CELSchema: Sendable {
     package static let resourceCheck = CELSchema(type: AuthorizerType.resourceCheck)
 
     /// A schema for values that are not object data, such as the result of another expression.
-    package convenience init(type: CELType) { self.init(.foreign, type, sizeMax: -1) }
+    package convenience init(type: CELType) { self.init(.external, type, sizeMax: -1) }
 
     /// A value that may be missing: `oldSelf` with `optionalOldSelf`.
     package static func optional(_ schema: CELSchema) -> CELSchema { CELSchema(type: .optional(schema.type)) }
@@ -84,8 +84,8 @@ package final class CELSchema: Sendable {
     package static func object(
         _ name: String, _ properties: [Property], bytesMin: Int64 = 2, isNullable: Bool = false
     ) -> CELSchema {
-        let named = properties.compactMap { property in PropertyName.escape(property.name).map { ($0, property) } }
-        let shape = Shape.object(Dictionary(named, uniquingKeysWith: { first, _ in first }))
+        let escapedProperties = properties.compactMap { property in PropertyName.escape(property.name).map { ($0, property) } }
+        let shape = Shape.object(Dictionary(escapedProperties, uniquingKeysWith: { first, _ in first }))
         return CELSchema(shape, .object(name), bytesMin: bytesMin, isNullable: isNullable)
     }
 
@@ -93,7 +93,7 @@ package final class CELSchema: Sendable {
     /// `__namespace__`.
     func property(_ name: String) -> Property? {
         guard case .object(let properties) = shape else { return nil }
-        if let found = properties[name] { return found }
+        if let property = properties[name] { return property }
         return PropertyName.reserved.contains(name) ? properties["__\(name)__"] : nil
     }
 
@@ -107,12 +107,12 @@ package final class CELSchema: Sendable {
     }
 
     /// Collects all object types inside this schema by name.
-    func collectObjects(into found: inout [String: CELSchema]) {
+    func collectObjects(into objectTypes: inout [String: CELSchema]) {
         switch shape {
-        case .list(let element, _), .map(let element): element.collectObjects(into: &found)
+        case .list(let element, _), .map(let element): element.collectObjects(into: &objectTypes)
         case .object(let properties):
-            guard case .object(let name) = type, found.updateValue(self, forKey: name) == nil else { return }
-            for property in properties.values { property.schema.collectObjects(into: &found) }
+            guard case .object(let name) = type, objectTypes.updateValue(self, forKey: name) == nil else { return }
+            for property in properties.values { property.schema.collectObjects(into: &objectTypes) }
         default: break
         }
     }

@@ -46,26 +46,26 @@ extension CELType: CustomStringConvertible {
         case .duration: "duration"
         case .timestamp: "timestamp"
         case .error: "!error!"
-        default: text(\.description)
+        default: nameWithParameters(\.description)
         }
     }
 
     /// The name that `type(x)` prints, also in Kubernetes' messages about results: `google.protobuf.Timestamp`,
     /// `null_type`.
-    package var declared: String {
+    package var declaredName: String {
         switch self {
         case .null: "null_type"
         case .duration: "google.protobuf.Duration"
         case .timestamp: "google.protobuf.Timestamp"
         case .error: "!error!"
-        default: text(\.declared)
+        default: nameWithParameters(\.declaredName)
         }
     }
 
     /// The name that the type prints as a value, without parameters.
-    var plainName: String { parameters.isEmpty ? declared : name }
+    var nameAsValue: String { parameters.isEmpty ? declaredName : name }
 
-    private func text(_ inner: (CELType) -> String) -> String {
+    private func nameWithParameters(_ inner: (CELType) -> String) -> String {
         parameters.isEmpty ? name : "\(name)(\(parameters.map(inner).joined(separator: ", ")))"
     }
 

@@ -8,30 +8,27 @@ package enum PropertyName {
 
     /// The identifier under which expressions refer to a property; nil if its name cannot be escaped.
     package static func escape(_ name: String) -> String? {
-        guard let first = name.utf8.first, !isDigit(first) else { return nil }
+        guard let first = name.utf8.first, !first.isASCIIDigit else { return nil }
         if reserved.contains(name) { return "__\(name)__" }
-        if name.utf8.allSatisfy({ isLetter($0) || isDigit($0) }) { return name }
-        var out: [UInt8] = []
+        if name.utf8.allSatisfy({ $0.isASCIIAlphanumeric }) { return name }
+        var escaped: [UInt8] = []
         let bytes = Array(name.utf8)
-        var at = 0
-        while at < bytes.count {
-            let byte = bytes[at]
-            at += 1
+        var position = 0
+        while position < bytes.count {
+            let byte = bytes[position]
+            position += 1
             switch byte {
             case UInt8(ascii: "_"):
-                let isDoubled = at < bytes.count && bytes[at] == byte
-                out += isDoubled ? Array("__underscores__".utf8) : [byte]
-                at += isDoubled ? 1 : 0
-            case UInt8(ascii: "."): out += Array("__dot__".utf8)
-            case UInt8(ascii: "-"): out += Array("__dash__".utf8)
-            case UInt8(ascii: "/"): out += Array("__slash__".utf8)
-            case _ where isLetter(byte) || isDigit(byte): out.append(byte)
+                let isDoubled = position < bytes.count && bytes[position] == byte
+                escaped += isDoubled ? Array("__underscores__".utf8) : [byte]
+                position += isDoubled ? 1 : 0
+            case UInt8(ascii: "."): escaped += Array("__dot__".utf8)
+            case UInt8(ascii: "-"): escaped += Array("__dash__".utf8)
+            case UInt8(ascii: "/"): escaped += Array("__slash__".utf8)
+            case _ where byte.isASCIIAlphanumeric: escaped.append(byte)
             default: return nil
             }
         }
-        return String(decoding: out, as: UTF8.self)
+        return String(decoding: escaped, as: UTF8.self)
     }
-
-    private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
-    private static func isLetter(_ byte: UInt8) -> Bool { (byte | 0x20) &- UInt8(ascii: "a") < 26 }
 }

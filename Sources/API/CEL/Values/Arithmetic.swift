@@ -5,7 +5,7 @@ enum Arithmetic {
     private static let intOverflow = CELFailure("integer overflow")
     private static let uintOverflow = CELFailure("unsigned integer overflow")
 
-    private static func exact<T>(
+    private static func checked<T>(
         _ result: (partialValue: T, overflow: Bool), _ failure: CELFailure
     ) throws(CELFailure) -> T {
         if result.overflow { throw failure }
@@ -14,16 +14,16 @@ enum Arithmetic {
 
     static func add(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> CELValue {
         switch (left, right) {
-        case (.int(let a), .int(let b)): return .int(try exact(a.addingReportingOverflow(b), intOverflow))
-        case (.uint(let a), .uint(let b)): return .uint(try exact(a.addingReportingOverflow(b), uintOverflow))
+        case (.int(let a), .int(let b)): return .int(try checked(a.addingReportingOverflow(b), intOverflow))
+        case (.uint(let a), .uint(let b)): return .uint(try checked(a.addingReportingOverflow(b), uintOverflow))
         case (.double(let a), .double(let b)): return .double(a + b)
         case (.string(let a), .string(let b)): return .string(a + b)
         case (.bytes(let a), .bytes(let b)): return .bytes(a + b)
         case (.duration(let a), .duration(let b)):
-            let sum = try exact(a.nanoseconds.addingReportingOverflow(b.nanoseconds), intOverflow)
+            let sum = try checked(a.nanoseconds.addingReportingOverflow(b.nanoseconds), intOverflow)
             return .duration(CELDuration(nanoseconds: sum))
-        case (.timestamp(let time), .duration(let length)), (.duration(let length), .timestamp(let time)):
-            return .timestamp(try time.adding(Int128(length.nanoseconds)))
+        case (.timestamp(let time), .duration(let duration)), (.duration(let duration), .timestamp(let time)):
+            return .timestamp(try time.adding(Int128(duration.nanoseconds)))
         case (.list(let a), .list(let b)): return .list(try a.joined(b))
         default: throw .noSuchOverload
         }
@@ -31,14 +31,14 @@ enum Arithmetic {
 
     static func subtract(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> CELValue {
         switch (left, right) {
-        case (.int(let a), .int(let b)): return .int(try exact(a.subtractingReportingOverflow(b), intOverflow))
-        case (.uint(let a), .uint(let b)): return .uint(try exact(a.subtractingReportingOverflow(b), uintOverflow))
+        case (.int(let a), .int(let b)): return .int(try checked(a.subtractingReportingOverflow(b), intOverflow))
+        case (.uint(let a), .uint(let b)): return .uint(try checked(a.subtractingReportingOverflow(b), uintOverflow))
         case (.double(let a), .double(let b)): return .double(a - b)
         case (.duration(let a), .duration(let b)):
-            let difference = try exact(a.nanoseconds.subtractingReportingOverflow(b.nanoseconds), intOverflow)
+            let difference = try checked(a.nanoseconds.subtractingReportingOverflow(b.nanoseconds), intOverflow)
             return .duration(CELDuration(nanoseconds: difference))
-        case (.timestamp(let time), .duration(let length)):
-            return .timestamp(try time.adding(-Int128(length.nanoseconds)))
+        case (.timestamp(let time), .duration(let duration)):
+            return .timestamp(try time.adding(-Int128(duration.nanoseconds)))
         case (.timestamp(let a), .timestamp(let b)): return .duration(try a.since(b))
         default: throw .noSuchOverload
         }
@@ -46,8 +46,8 @@ enum Arithmetic {
 
     static func multiply(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> CELValue {
         switch (left, right) {
-        case (.int(let a), .int(let b)): return .int(try exact(a.multipliedReportingOverflow(by: b), intOverflow))
-        case (.uint(let a), .uint(let b)): return .uint(try exact(a.multipliedReportingOverflow(by: b), uintOverflow))
+        case (.int(let a), .int(let b)): return .int(try checked(a.multipliedReportingOverflow(by: b), intOverflow))
+        case (.uint(let a), .uint(let b)): return .uint(try checked(a.multipliedReportingOverflow(by: b), uintOverflow))
         case (.double(let a), .double(let b)): return .double(a * b)
         default: throw .noSuchOverload
         }
@@ -56,7 +56,7 @@ enum Arithmetic {
     static func divide(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> CELValue {
         switch (left, right) {
         case (.int, .int(0)), (.uint, .uint(0)): throw CELFailure("division by zero")
-        case (.int(let a), .int(let b)): return .int(try exact(a.dividedReportingOverflow(by: b), intOverflow))
+        case (.int(let a), .int(let b)): return .int(try checked(a.dividedReportingOverflow(by: b), intOverflow))
         case (.uint(let a), .uint(let b)): return .uint(a / b)
         case (.double(let a), .double(let b)): return .double(a / b)
         default: throw .noSuchOverload
@@ -67,7 +67,7 @@ enum Arithmetic {
         switch (left, right) {
         case (.int, .int(0)), (.uint, .uint(0)): throw CELFailure("modulus by zero")
         case (.int(let a), .int(let b)):
-            return .int(try exact(a.remainderReportingOverflow(dividingBy: b), intOverflow))
+            return .int(try checked(a.remainderReportingOverflow(dividingBy: b), intOverflow))
         case (.uint(let a), .uint(let b)): return .uint(a % b)
         default: throw .noSuchOverload
         }
@@ -75,7 +75,7 @@ enum Arithmetic {
 
     static func negate(_ value: CELValue) throws(CELFailure) -> CELValue {
         switch value {
-        case .int(let value): return .int(try exact(Int64(0).subtractingReportingOverflow(value), intOverflow))
+        case .int(let value): return .int(try checked(Int64(0).subtractingReportingOverflow(value), intOverflow))
         case .double(let value): return .double(-value)
         default: throw .noSuchOverload
         }
@@ -88,26 +88,26 @@ extension CELList {
     func joined(_ other: CELList) throws(CELFailure) -> CELList {
         if case .data(let elements, let schema) = self, case .list(_, let identity) = schema.shape, identity != .ordered
         {
-            return .data(try Self.merged(elements, try other.all(), identity), schema)
+            return .data(try Self.merged(elements, try other.allElements(), identity), schema)
         }
         if other.count == 0 { return self }
         if count == 0 { return other }
-        return .values(try all() + other.all())
+        return .values(try allElements() + other.allElements())
     }
 
     private static func merged(
         _ elements: [JSON], _ added: [CELValue], _ identity: CELSchema.ListIdentity
     ) throws(CELFailure) -> [JSON] {
         var elements = elements
-        var places = Dictionary(
+        var indexByKey = Dictionary(
             elements.enumerated().map { (identity.key($1), $0) }, uniquingKeysWith: { first, _ in first })
         for value in added {
             let json = try value.json()
             let key = identity.key(json)
-            if let place = places[key] {
-                elements[place] = json
+            if let index = indexByKey[key] {
+                elements[index] = json
             } else {
-                places[key] = elements.count
+                indexByKey[key] = elements.count
                 elements.append(json)
             }
         }

@@ -25,8 +25,8 @@ package struct CELDuration: Sendable, Hashable {
         guard !rest.isEmpty else { return nil }
         var total: Int128 = 0
         while !rest.isEmpty {
-            guard let part = Self.part(&rest) else { return nil }
-            total += part
+            guard let component = Self.parseComponent(&rest) else { return nil }
+            total += component
             if total > Int128(Int64.max) + 1 { return nil }
         }
         guard let exact = Int64(exactly: isNegative ? -total : total) else { return nil }
@@ -34,22 +34,23 @@ package struct CELDuration: Sendable, Hashable {
     }
 
     /// Parses one number with its unit, and returns it in nanoseconds.
-    private static func part(_ rest: inout ArraySlice<UInt8>) -> Int128? {
-        let whole = rest.prefix { $0 &- 48 < 10 }
+    private static func parseComponent(_ rest: inout ArraySlice<UInt8>) -> Int128? {
+        let whole = rest.prefix { $0.isASCIIDigit }
         rest = rest[whole.endIndex...]
         var fraction: ArraySlice<UInt8> = []
         if rest.first == UInt8(ascii: ".") {
-            fraction = rest.dropFirst().prefix { $0 &- 48 < 10 }
+            fraction = rest.dropFirst().prefix { $0.isASCIIDigit }
             rest = rest[(rest.startIndex + 1 + fraction.count)...]
         }
+        // An `Int64` has at most 19 digits.
         guard !whole.isEmpty || !fraction.isEmpty, whole.count <= 19 else { return nil }
-        let name = rest.prefix { $0 != UInt8(ascii: ".") && $0 &- 48 >= 10 }
+        let name = rest.prefix { $0 != UInt8(ascii: ".") && !$0.isASCIIDigit }
         rest = rest[name.endIndex...]
         guard let unit = units.first(where: { name.elementsEqual($0.name.utf8) }) else { return nil }
-        var value = whole.reduce(Int128(0)) { $0 * 10 + Int128($1 - 48) } * Int128(unit.nanoseconds)
+        var value = whole.reduce(Int128(0)) { $0 * 10 + Int128($1.digitValue) } * Int128(unit.nanoseconds)
         var scale = Int128(unit.nanoseconds)
         for digit in fraction.prefix(18) {
-            value += Int128(digit - 48) * scale / 10
+            value += Int128(digit.digitValue) * scale / 10
             scale /= 10
         }
         return value
@@ -61,7 +62,7 @@ package struct CELDuration: Sendable, Hashable {
             self = duration
             return
         }
-        let variants: [(names: [String], nanoseconds: Int64)] = [
+        let lenientUnits: [(names: [String], nanoseconds: Int64)] = [
             (["ns", "nano"], 1), (["us", "\u{B5}s", "micro"], 1_000), (["ms", "milli"], 1_000_000),
             (["s", "sec"], 1_000_000_000), (["m", "min"], 60_000_000_000), (["h", "hr", "hour"], 3_600_000_000_000),
             (["d", "day"], 86_400_000_000_000), (["w", "wk", "week"], 604_800_000_000_000)
@@ -70,15 +71,16 @@ package struct CELDuration: Sendable, Hashable {
         var rest = text.lowercased()[...]
         while let start = rest.firstIndex(where: { $0.isASCII && $0.isNumber }) {
             let digits = rest[start...].prefix { $0.isASCII && $0.isNumber }
-            let after = rest[digits.endIndex...].drop { $0 == " " || $0 == "\t" }
-            let unit = after.prefix { $0.isASCII && $0.isLetter || $0 == "\u{B5}" }
+            let afterDigits = rest[digits.endIndex...].drop { $0 == " " || $0 == "\t" }
+            let unit = afterDigits.prefix { ($0.isASCII && $0.isLetter) || $0 == "\u{B5}" }
             rest = rest[max(unit.endIndex, digits.endIndex)...]
             guard !unit.isEmpty else { continue }
-            let match = variants.first { names, _ in
+            // The last name of a unit also matches as a prefix, so that `days` and `seconds` are accepted.
+            let match = lenientUnits.first { names, _ in
                 names.contains(String(unit)) || names.last.map { unit.hasPrefix($0) } ?? false
             }
-            guard let match, let factor = Int64(digits) else { continue }
-            total = (total ?? 0) &+ factor &* match.nanoseconds
+            guard let match, let amount = Int64(digits) else { continue }
+            total = (total ?? 0) &+ amount &* match.nanoseconds
         }
         guard let total else { return nil }
         nanoseconds = total

@@ -31,7 +31,7 @@ enum CELKey: Hashable, Sendable {
     case bool(Bool)
     case int(Int64)
     /// A number above `Int64.max`.
-    case large(UInt64)
+    case largeUInt(UInt64)
     case string(String)
 
     /// Compares strings by their bytes, since Swift treats different encodings of one character as equal.
@@ -39,7 +39,7 @@ enum CELKey: Hashable, Sendable {
         switch (left, right) {
         case (.bool(let a), .bool(let b)): a == b
         case (.int(let a), .int(let b)): a == b
-        case (.large(let a), .large(let b)): a == b
+        case (.largeUInt(let a), .largeUInt(let b)): a == b
         case (.string(let a), .string(let b)): a.utf8.count == b.utf8.count && a.utf8.elementsEqual(b.utf8)
         default: false
         }
@@ -50,13 +50,13 @@ enum CELKey: Hashable, Sendable {
         switch value {
         case .bool(let value): self = .bool(value)
         case .int(let value): self = .int(value)
-        case .uint(let value): self = Int64(exactly: value).map(CELKey.int) ?? .large(value)
+        case .uint(let value): self = Int64(exactly: value).map(CELKey.int) ?? .largeUInt(value)
         case .string(let value): self = .string(value)
         case .double(let value):
-            if let whole = Int64(exactly: value) {
-                self = .int(whole)
-            } else if let whole = UInt64(exactly: value) {
-                self = .large(whole)
+            if let integer = Int64(exactly: value) {
+                self = .int(integer)
+            } else if let integer = UInt64(exactly: value) {
+                self = .largeUInt(integer)
             } else {
                 return nil
             }
@@ -72,45 +72,46 @@ package struct CELEntries: Sendable {
 
     private(set) var keys: [CELValue] = []
     private(set) var values: [CELValue] = []
-    private var normalized: [CELKey] = []
-    private var places: [CELKey: Int] = [:]
+    private var normalizedKeys: [CELKey] = []
+    /// Filled only when there are more than `unindexedMembersMax` keys.
+    private var indexByKey: [CELKey: Int] = [:]
     /// The value that every missing key has, as an array of one element; empty if there is no such value.
-    private let fallback: [CELValue]
+    private let defaultValue: [CELValue]
 
-    package init() { fallback = [] }
+    package init() { defaultValue = [] }
 
-    init(fallback: CELValue) { self.fallback = [fallback] }
+    init(defaultValue: CELValue) { self.defaultValue = [defaultValue] }
 
     var count: Int { keys.count }
 
-    private func place(_ key: CELKey) -> Int? {
-        keys.count <= Self.unindexedMembersMax ? normalized.firstIndex(of: key) : places[key]
+    private func indexOfKey(_ key: CELKey) -> Int? {
+        keys.count <= Self.unindexedMembersMax ? normalizedKeys.firstIndex(of: key) : indexByKey[key]
     }
 
-    func value(_ key: CELKey) -> CELValue? { place(key).map { values[$0] } ?? fallback.first }
+    func value(_ key: CELKey) -> CELValue? { indexOfKey(key).map { values[$0] } ?? defaultValue.first }
 
-    func has(_ key: CELKey) -> Bool { place(key) != nil }
+    func has(_ key: CELKey) -> Bool { indexOfKey(key) != nil }
 
     /// Adds an entry, or replaces the value if the key exists.
     mutating func set(_ key: CELValue, _ value: CELValue) throws(CELFailure) {
-        guard let normal = CELKey(key) else { throw CELFailure("unsupported key type: \(key.runtimeType.name)") }
-        if let place = place(normal) {
-            values[place] = value
+        guard let normalizedKey = CELKey(key) else { throw CELFailure("unsupported key type: \(key.runtimeType.name)") }
+        if let index = indexOfKey(normalizedKey) {
+            values[index] = value
             return
         }
         keys.append(key)
         values.append(value)
-        normalized.append(normal)
+        normalizedKeys.append(normalizedKey)
         if keys.count == Self.unindexedMembersMax + 1 {
-            for (place, key) in normalized.enumerated() { places[key] = place }
+            for (index, key) in normalizedKeys.enumerated() { indexByKey[key] = index }
         } else if keys.count > Self.unindexedMembersMax {
-            places[normal] = keys.count - 1
+            indexByKey[normalizedKey] = keys.count - 1
         }
     }
 
     /// Adds an entry; throws if the key exists.
     mutating func insert(_ key: CELValue, _ value: CELValue) throws(CELFailure) {
-        if let normal = CELKey(key), place(normal) != nil {
+        if let normalizedKey = CELKey(key), indexOfKey(normalizedKey) != nil {
             throw CELFailure("insert failed: key \(key.plainText) already exists")
         }
         try set(key, value)

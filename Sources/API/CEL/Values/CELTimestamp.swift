@@ -8,6 +8,8 @@ package struct CELTimestamp: Sendable {
     /// The zone's offset east of UTC.
     private let offsetMinutes: Int16
 
+    private static let nanosecondsPerSecond: Int128 = 1_000_000_000
+    /// From 0001-01-01T00:00:00Z through 9999-12-31T23:59:59Z, in seconds since 1970.
     static let secondsRange: ClosedRange<Int64> = -62_135_596_800...253_402_300_799
     /// Go's zero time.
     static let zero = CELTimestamp(unchecked: -62_135_596_800, 0)
@@ -27,6 +29,7 @@ package struct CELTimestamp: Sendable {
     /// Parses RFC 3339; nil if the text is invalid or outside the range.
     package init?(_ text: String) {
         guard let parts = Timestamp.parts(text), Self.secondsRange.contains(parts.seconds) else { return nil }
+        // A numeric offset is the last six bytes: `+02:00`.
         let zone = Array(text.utf8.suffix(6))
         var offset: Int16 = 0
         if zone.count == 6, zone[3] == UInt8(ascii: ":"),
@@ -40,6 +43,7 @@ package struct CELTimestamp: Sendable {
 
     /// RFC 3339 with as many fractional digits as needed.
     package var text: String {
+        // The local time without the trailing `Z`.
         var text = String(Timestamp.text(seconds: seconds + Int64(offsetMinutes) * 60, microseconds: nil).dropLast())
         if nanoseconds > 0 {
             let digits = String(nanoseconds)
@@ -55,22 +59,22 @@ package struct CELTimestamp: Sendable {
     }
 
     func adding(_ duration: Int128) throws(CELFailure) -> CELTimestamp {
-        let total = Int128(seconds) * 1_000_000_000 + Int128(nanoseconds) + duration
-        var whole = total / 1_000_000_000
-        var rest = total % 1_000_000_000
-        if rest < 0 {
-            rest += 1_000_000_000
-            whole -= 1
+        let total = Int128(seconds) * Self.nanosecondsPerSecond + Int128(nanoseconds) + duration
+        var wholeSeconds = total / Self.nanosecondsPerSecond
+        var remainder = total % Self.nanosecondsPerSecond
+        if remainder < 0 {
+            remainder += Self.nanosecondsPerSecond
+            wholeSeconds -= 1
         }
-        guard let seconds = Int64(exactly: whole), Self.secondsRange.contains(seconds) else {
+        guard let seconds = Int64(exactly: wholeSeconds), Self.secondsRange.contains(seconds) else {
             throw CELFailure("timestamp overflow")
         }
-        return CELTimestamp(unchecked: seconds, Int32(rest), offsetMinutes: offsetMinutes)
+        return CELTimestamp(unchecked: seconds, Int32(remainder), offsetMinutes: offsetMinutes)
     }
 
     func since(_ other: CELTimestamp) throws(CELFailure) -> CELDuration {
         let difference =
-            (Int128(seconds) - Int128(other.seconds)) * 1_000_000_000 + Int128(nanoseconds) - Int128(other.nanoseconds)
+            (Int128(seconds) - Int128(other.seconds)) * Self.nanosecondsPerSecond + Int128(nanoseconds) - Int128(other.nanoseconds)
         guard let exact = Int64(exactly: difference) else { throw CELFailure("integer overflow") }
         return CELDuration(nanoseconds: exact)
     }
@@ -102,11 +106,12 @@ struct CalendarFields {
 
     /// `seconds` counts from 1970 and already includes the time zone's offset.
     init(localSeconds seconds: Int64) {
+        // Round down, also before 1970. A day has 86,400 seconds.
         let days = (seconds >= 0 ? seconds : seconds - 86_399) / 86_400
-        let rest = seconds - days * 86_400
-        hour = rest / 3600
-        minute = rest / 60 % 60
-        second = rest % 60
+        let secondOfDay = seconds - days * 86_400
+        hour = secondOfDay / 3600
+        minute = secondOfDay / 60 % 60
+        second = secondOfDay % 60
         dayOfWeek = Timestamp.weekday(days)
         (year, month, day) = Timestamp.civil(days)
         dayOfYear = days - Timestamp.days(year, 1, 1)

@@ -5,7 +5,7 @@ import API
 extension CELValue {
     /// Reads one value of an object's data. Parts of lists and objects are read when an expression needs them.
     static func read(_ json: JSON, _ schema: CELSchema) throws(CELFailure) -> CELValue {
-        if schema.isDynamic || schema.isForeign { return dynamic(json) }
+        if schema.isDynamic || schema.isExternal { return readDynamic(json) }
         switch (json, schema.shape) {
         case (.null, _):
             if schema.isNullable { return .null }
@@ -17,14 +17,14 @@ extension CELValue {
         case (.double(let value), .double): return .double(value)
         case (.array(let elements), .list): return .list(.data(elements, schema))
         case (.object(let object), .object), (.object(let object), .map): return .map(.data(object, schema))
-        case (.string(let text), _): return try formatted(text, schema.shape)
+        case (.string(let text), _): return try parseFormattedString(text, schema.shape)
         case (_, .intOrString):
             throw CELFailure("invalid data, expected XIntOrString value to be either a string or integer")
-        default: throw CELFailure("invalid data, expected \(expected(schema.shape)), got \(goType(json))")
+        default: throw CELFailure("invalid data, expected \(expectedTypeText(schema.shape)), got \(goTypeName(json))")
         }
     }
 
-    private static func dynamic(_ json: JSON) -> CELValue {
+    private static func readDynamic(_ json: JSON) -> CELValue {
         switch json {
         case .null: .null
         case .bool(let value): .bool(value)
@@ -36,7 +36,7 @@ extension CELValue {
         }
     }
 
-    private static func formatted(_ text: String, _ shape: CELSchema.Shape) throws(CELFailure) -> CELValue {
+    private static func parseFormattedString(_ text: String, _ shape: CELSchema.Shape) throws(CELFailure) -> CELValue {
         switch shape {
         case .bytes:
             guard let bytes = Base64.bytes(text) else { throw CELFailure("Invalid byte formatted string \(text)") }
@@ -45,18 +45,18 @@ extension CELValue {
             guard let duration = CELDuration(lenient: text) else { throw CELFailure("Invalid duration \(text)") }
             return .duration(duration)
         case .date:
-            guard text.utf8.count == 10, let time = CELTimestamp(text + "T00:00:00Z") else {
+            guard text.utf8.count == "YYYY-MM-DD".utf8.count, let time = CELTimestamp(text + "T00:00:00Z") else {
                 throw CELFailure("Invalid date formatted string \(text)")
             }
             return .timestamp(time)
         case .timestamp:
             guard let time = CELTimestamp(text) else { throw CELFailure("Invalid date-time formatted string \(text)") }
             return .timestamp(time)
-        default: throw CELFailure("invalid data, expected \(expected(shape)), got string")
+        default: throw CELFailure("invalid data, expected \(expectedTypeText(shape)), got string")
         }
     }
 
-    private static func expected(_ shape: CELSchema.Shape) -> String {
+    private static func expectedTypeText(_ shape: CELSchema.Shape) -> String {
         switch shape {
         case .list: "an array for the provided schema with type=array"
         case .object, .map: "a map for the provided schema with type=object"
@@ -67,7 +67,7 @@ extension CELValue {
         }
     }
 
-    private static func goType(_ json: JSON) -> String {
+    private static func goTypeName(_ json: JSON) -> String {
         switch json {
         case .null: "<nil>"
         case .bool: "bool"
@@ -98,21 +98,21 @@ extension CELValue {
             var elements: [JSON] = []
             for value in values { elements.append(try value.json()) }
             return .array(elements)
-        case .map(.entries(let entries)): return try Self.object(entries)
+        case .map(.entries(let entries)): return try Self.jsonObject(entries)
         case .structure(let structure):
             var object = MemberTable()
             for field in structure.fields { object[field.name] = try field.value.json() }
             return .object(object.object)
-        default: throw CELFailure("unsupported conversion of '\(runtimeType.declared)' to JSON")
+        default: throw CELFailure("unsupported conversion of '\(runtimeType.declaredName)' to JSON")
         }
     }
 
-    private static func object(_ entries: CELEntries) throws(CELFailure) -> JSON {
+    private static func jsonObject(_ entries: CELEntries) throws(CELFailure) -> JSON {
         var members: [JSONObject.Member] = []
         for (key, value) in zip(entries.keys, entries.values) {
             guard case .string(let name) = key else {
                 throw CELFailure(
-                    "map key \(Go.quote(key.plainText)) is of type \(key.runtimeType.declared), not string")
+                    "map key \(Go.quote(key.plainText)) is of type \(key.runtimeType.declaredName), not string")
             }
             members.append(JSONObject.Member(key: name, value: try value.json()))
         }

@@ -113,7 +113,7 @@ package enum CELList: Sendable {
         }
     }
 
-    func all() throws(CELFailure) -> [CELValue] {
+    func allElements() throws(CELFailure) -> [CELValue] {
         guard case .data(let elements, let schema) = self else {
             if case .values(let values) = self { return values }
             return []

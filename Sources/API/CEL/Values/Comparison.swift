@@ -4,11 +4,11 @@ import API
 
 /// The number of elementary steps that an evaluation may still take.
 struct StepBudget {
-    private(set) var left: Int
+    private(set) var remaining: Int
 
-    mutating func take(_ count: Int) throws(CELFailure) {
-        left -= count
-        if left < 0 { throw .interrupted }
+    mutating func consume(_ count: Int) throws(CELFailure) {
+        remaining -= count
+        if remaining < 0 { throw .interrupted }
     }
 }
 
@@ -44,7 +44,8 @@ enum Comparison {
         switch (left, right) {
         case (.string(let a), .string(let b)):
             guard a.utf8.count == b.utf8.count else { return false }
-            try budget.take(a.utf8.count >> 4)
+            // One step per 16 bytes.
+            try budget.consume(a.utf8.count >> 4)
             return a.utf8.elementsEqual(b.utf8)
         case (.int(let a), .int(let b)): return a == b
         case (.bool(let a), .bool(let b)): return a == b
@@ -55,17 +56,17 @@ enum Comparison {
         case (.duration(let a), .duration(let b)): return a == b
         case (.timestamp(let a), .timestamp(let b)): return a == b
         case (.type(let a), .type(let b)): return a.name == b.name
-        case (.list(let a), .list(let b)): return try lists(a, b, &budget)
-        case (.map(let a), .map(let b)): return try maps(a, b, &budget)
+        case (.list(let a), .list(let b)): return try listsEqual(a, b, &budget)
+        case (.map(let a), .map(let b)): return try mapsEqual(a, b, &budget)
         case (.optional(let a), .optional(let b)):
             guard let a, let b else { return a == nil && b == nil }
             return try equals(a, b, &budget)
-        default: return try equalsRarely(left, right, &budget)
+        default: return try uncommonValuesEqual(left, right, &budget)
         }
     }
 
     /// The less common cases of `equals`: library types, constructed objects, and numbers of different types.
-    private static func equalsRarely(
+    private static func uncommonValuesEqual(
         _ left: CELValue, _ right: CELValue, _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
         switch (left, right) {
@@ -87,57 +88,57 @@ enum Comparison {
         }
     }
 
-    private static func lists(_ a: CELList, _ b: CELList, _ budget: inout StepBudget) throws(CELFailure) -> Bool {
+    private static func listsEqual(_ a: CELList, _ b: CELList, _ budget: inout StepBudget) throws(CELFailure) -> Bool {
         guard a.count == b.count else { return false }
-        try budget.take(a.count)
+        try budget.consume(a.count)
         if case .data(let elements, let schema) = a, case .list(_, let identity) = schema.shape, identity != .ordered {
-            return try unordered(elements, schema, identity, b, &budget)
+            return try unorderedListsEqual(elements, schema, identity, b, &budget)
         }
         for index in 0..<a.count where !(try equals(a.element(index), b.element(index), &budget)) { return false }
         return true
     }
 
     /// Compares sets and keyed lists, whose order is irrelevant.
-    private static func unordered(
+    private static func unorderedListsEqual(
         _ elements: [JSON], _ schema: CELSchema, _ identity: CELSchema.ListIdentity, _ other: CELList,
         _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
-        let places = Dictionary(
+        let indexByKey = Dictionary(
             elements.enumerated().map { (identity.key($1), $0) }, uniquingKeysWith: { first, _ in first })
-        for value in try other.all() {
-            guard let place = places[identity.key(try value.json())],
-                try equals(CELValue.read(elements[place], schema.element ?? .dynamic), value, &budget)
+        for value in try other.allElements() {
+            guard let index = indexByKey[identity.key(try value.json())],
+                try equals(CELValue.read(elements[index], schema.element ?? .dynamic), value, &budget)
             else { return false }
         }
         return true
     }
 
-    private static func maps(_ a: CELMap, _ b: CELMap, _ budget: inout StepBudget) throws(CELFailure) -> Bool {
+    private static func mapsEqual(_ a: CELMap, _ b: CELMap, _ budget: inout StepBudget) throws(CELFailure) -> Bool {
         guard a.count == b.count else { return false }
-        try budget.take(a.count)
+        try budget.consume(a.count)
         if case .data(let left, let schema) = a, case .data(let right, let other) = b, schema === other {
-            return try objects(left, right, schema, &budget)
+            return try objectsEqual(left, right, schema, &budget)
         }
-        let others = try b.entries()
-        let mine = try a.entries()
-        for (key, value) in zip(mine.keys, mine.values) {
-            guard let normal = CELKey(key), let found = others.value(normal), try equals(value, found, &budget) else {
+        let rightEntries = try b.entries()
+        let leftEntries = try a.entries()
+        for (key, value) in zip(leftEntries.keys, leftEntries.values) {
+            guard let normalizedKey = CELKey(key), let rightValue = rightEntries.value(normalizedKey), try equals(value, rightValue, &budget) else {
                 return false
             }
         }
         return true
     }
 
-    private static func objects(
+    private static func objectsEqual(
         _ left: JSONObject, _ right: JSONObject, _ schema: CELSchema, _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
-        var others = MemberTable(right)
+        var rightEntries = MemberTable(right)
         for member in left.members {
-            guard let other = others[member.key] else { return false }
-            let inner = schema.memberSchema(member.key)
+            guard let other = rightEntries[member.key] else { return false }
+            let valueSchema = schema.memberSchema(member.key)
             if member.value.isNull || other.isNull {
                 if member.value.isNull != other.isNull { return false }
-            } else if !(try equals(CELValue.read(member.value, inner), CELValue.read(other, inner), &budget)) {
+            } else if !(try equals(CELValue.read(member.value, valueSchema), CELValue.read(other, valueSchema), &budget)) {
                 return false
             }
         }
@@ -168,13 +169,13 @@ extension CELMap {
 
 /// A number of any CEL type, for comparisons between different types.
 private enum Number {
-    case whole(Int128)
+    case integer(Int128)
     case double(Double)
 
     init?(_ value: CELValue) {
         switch value {
-        case .int(let value): self = .whole(Int128(value))
-        case .uint(let value): self = .whole(Int128(value))
+        case .int(let value): self = .integer(Int128(value))
+        case .uint(let value): self = .integer(Int128(value))
         case .double(let value): self = .double(value)
         default: return nil
         }
@@ -182,12 +183,12 @@ private enum Number {
 
     func order(_ other: Number) throws(CELFailure) -> Int {
         switch (self, other) {
-        case (.whole(let a), .whole(let b)): return a < b ? -1 : a == b ? 0 : 1
+        case (.integer(let a), .integer(let b)): return a < b ? -1 : a == b ? 0 : 1
         case (.double(let a), .double(let b)): return a < b ? -1 : a == b ? 0 : 1
-        case (.double(let a), .whole(let b)):
+        case (.double(let a), .integer(let b)):
             if a.isNaN { throw CELFailure("NaN values cannot be ordered") }
             return a < Double(b) ? -1 : a == Double(b) ? 0 : 1
-        case (.whole, .double): return -(try other.order(self))
+        case (.integer, .double): return -(try other.order(self))
         }
     }
 

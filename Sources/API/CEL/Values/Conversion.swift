@@ -5,28 +5,28 @@ import API
 enum Conversion {
     static func convert(_ value: CELValue, to type: CELType) throws(CELFailure) -> CELValue {
         switch type {
-        case .string: return .string(try text(value))
-        case .int: return .int(try int(value))
-        case .uint: return .uint(try uint(value))
-        case .double: return .double(try double(value))
+        case .string: return .string(try toString(value))
+        case .int: return .int(try toInt(value))
+        case .uint: return .uint(try toUInt(value))
+        case .double: return .double(try toDouble(value))
         case .bool:
             if case .string(let text) = value {
                 if ["1", "t", "T", "TRUE", "true", "True"].contains(text) { return .bool(true) }
                 if ["0", "f", "F", "FALSE", "false", "False"].contains(text) { return .bool(false) }
             }
         case .bytes: if case .string(let text) = value { return .bytes(Array(text.utf8)) }
-        case .duration: return .duration(try duration(value))
-        case .timestamp: return .timestamp(try timestamp(value))
+        case .duration: return .duration(try toDuration(value))
+        case .timestamp: return .timestamp(try toTimestamp(value))
         default: break
         }
-        throw failure(value, type)
+        throw conversionError(value, type)
     }
 
-    private static func failure(_ value: CELValue, _ type: CELType) -> CELFailure {
+    private static func conversionError(_ value: CELValue, _ type: CELType) -> CELFailure {
         CELFailure("type conversion error from '\(value.runtimeType.name)' to '\(type.name)'")
     }
 
-    private static func text(_ value: CELValue) throws(CELFailure) -> String {
+    private static func toString(_ value: CELValue) throws(CELFailure) -> String {
         switch value {
         case .string(let text): return text
         case .bytes(let bytes):
@@ -42,13 +42,14 @@ enum Conversion {
         }
     }
 
-    private static func int(_ value: CELValue) throws(CELFailure) -> Int64 {
+    private static func toInt(_ value: CELValue) throws(CELFailure) -> Int64 {
         switch value {
         case .int(let value): return value
         case .uint(let value):
             guard let exact = Int64(exactly: value) else { throw CELFailure("integer overflow") }
             return exact
         case .double(let value):
+            // `0x1p63` is 2 to the power of 63. The comparisons also reject NaN.
             guard value > -0x1p63, value < 0x1p63 else { throw CELFailure("integer overflow") }
             return Int64(value)
         case .string(let text): if let number = Int64(text) { return number }
@@ -56,10 +57,10 @@ enum Conversion {
         case .duration(let duration): return duration.nanoseconds
         default: break
         }
-        throw failure(value, .int)
+        throw conversionError(value, .int)
     }
 
-    private static func uint(_ value: CELValue) throws(CELFailure) -> UInt64 {
+    private static func toUInt(_ value: CELValue) throws(CELFailure) -> UInt64 {
         switch value {
         case .uint(let value): return value
         case .int(let value):
@@ -71,38 +72,38 @@ enum Conversion {
         case .string(let text): if text.first != "+", let number = UInt64(text) { return number }
         default: break
         }
-        throw failure(value, .uint)
+        throw conversionError(value, .uint)
     }
 
-    private static func double(_ value: CELValue) throws(CELFailure) -> Double {
+    private static func toDouble(_ value: CELValue) throws(CELFailure) -> Double {
         switch value {
         case .double(let value): return value
         case .int(let value): return Double(value)
         case .uint(let value): return Double(value)
         case .string(let text):
-            let lower = text.lowercased()
-            let bare = lower.drop { $0 == "+" || $0 == "-" }
-            if lower.count - bare.count <= 1, ["inf", "infinity"].contains(String(bare)) {
-                return lower.first == "-" ? -.infinity : .infinity
+            let lowercased = text.lowercased()
+            let unsigned = lowercased.drop { $0 == "+" || $0 == "-" }
+            if lowercased.count - unsigned.count <= 1, ["inf", "infinity"].contains(String(unsigned)) {
+                return lowercased.first == "-" ? -.infinity : .infinity
             }
-            if lower == "nan" { return .nan }
-            let isPlain = text.utf8.allSatisfy { $0 &- 48 < 10 || "+-.eE".utf8.contains($0) }
-            if isPlain, let number = Double(text), number.isFinite { return number }
+            if lowercased == "nan" { return .nan }
+            let isDecimal = text.utf8.allSatisfy { $0.isASCIIDigit || "+-.eE".utf8.contains($0) }
+            if isDecimal, let number = Double(text), number.isFinite { return number }
         default: break
         }
-        throw failure(value, .double)
+        throw conversionError(value, .double)
     }
 
-    private static func duration(_ value: CELValue) throws(CELFailure) -> CELDuration {
+    private static func toDuration(_ value: CELValue) throws(CELFailure) -> CELDuration {
         switch value {
         case .duration(let duration): return duration
         case .string(let text): if let duration = CELDuration(text) { return duration }
         default: break
         }
-        throw failure(value, .duration)
+        throw conversionError(value, .duration)
     }
 
-    private static func timestamp(_ value: CELValue) throws(CELFailure) -> CELTimestamp {
+    private static func toTimestamp(_ value: CELValue) throws(CELFailure) -> CELTimestamp {
         switch value {
         case .timestamp(let time): return time
         case .int(let seconds):
@@ -113,6 +114,6 @@ enum Conversion {
             if Timestamp.parts(text) != nil { throw CELFailure("timestamp overflow") }
         default: break
         }
-        throw failure(value, .timestamp)
+        throw conversionError(value, .timestamp)
     }
 }

@@ -1,19 +1,19 @@
 // CEL string functions: `trim`, `split`, `substring`, `format` and others. Positions count characters, not bytes.
 
-enum TextLibrary {
-    static let overloads: [Overload] = [places, changes, lists, formats].flatMap { $0 }
+enum StringLibrary {
+    static let overloads: [Overload] = [positionOverloads, transformOverloads, splitAndJoinOverloads, formatOverloads].flatMap { $0 }
 
-    private static let formats: [Overload] = [
+    private static let formatOverloads: [Overload] = [
         Overload(
-            "strings.quote", "strings_quote", [.string], .string, price: .quote,
-            .one { _, text in
+            "strings.quote", "strings_quote", [.string], .string, costFormula: .quote,
+            .unary { _, text in
                 .string(quote(try string(text)))
             }),
         .member(
-            "format", "string_format", [.string, .list(.dynamic)], .string, price: .format,
-            .two { _, text, list in
+            "format", "string_format", [.string, .list(.dynamic)], .string, costFormula: .format,
+            .binary { _, text, list in
                 guard case .list(let arguments) = list else { throw CELFailure.noSuchOverload }
-                return .string(try TextFormat.format(try string(text), try arguments.all()))
+                return .string(try StringFormat.format(try string(text), try arguments.allElements()))
             })
     ]
 
@@ -30,11 +30,11 @@ enum TextLibrary {
     /// The characters of a text. Each byte counts as a step of the evaluation.
     private static func scalars(_ value: CELValue, _ frame: inout Frame) throws(CELFailure) -> [Unicode.Scalar] {
         let text = try string(value)
-        try frame.budget.take(text.utf8.count)
+        try frame.budget.consume(text.utf8.count)
         return Array(text.unicodeScalars)
     }
 
-    private static func text(_ scalars: some Sequence<Unicode.Scalar>) -> CELValue {
+    private static func stringValue(_ scalars: some Sequence<Unicode.Scalar>) -> CELValue {
         var view = String.UnicodeScalarView()
         view.append(contentsOf: scalars)
         return .string(String(view))
@@ -42,69 +42,69 @@ enum TextLibrary {
 
     private static func outOfRange(_ index: Int) -> CELFailure { CELFailure("index out of range: \(index)") }
 
-    private static let places: [Overload] = [
+    private static let positionOverloads: [Overload] = [
         .member(
             "charAt", "string_char_at_int", [.string, .int], .string,
-            .two { frame, text, index in
+            .binary { frame, text, index in
                 let scalars = try scalars(text, &frame)
                 let index = try int(index)
                 guard (0...scalars.count).contains(index) else { throw outOfRange(index) }
-                return Self.text(scalars[index...].prefix(1))
+                return Self.stringValue(scalars[index...].prefix(1))
             }),
         .member(
-            "indexOf", "string_index_of_string", [.string, .string], .int, price: .traversal,
-            .two {
+            "indexOf", "string_index_of_string", [.string, .string], .int, costFormula: .traversal,
+            .binary {
                 .int(Int64(try indexOf($1, $2, from: 0, &$0)))
             }),
         .member(
-            "indexOf", "string_index_of_string_int", [.string, .string, .int], .int, price: .traversal,
-            .many {
+            "indexOf", "string_index_of_string_int", [.string, .string, .int], .int, costFormula: .traversal,
+            .variadic {
                 .int(Int64(try indexOf($1[0], $1[1], from: try int($1[2]), &$0)))
             }),
         .member(
-            "lastIndexOf", "string_last_index_of_string", [.string, .string], .int, price: .traversal,
-            .two {
+            "lastIndexOf", "string_last_index_of_string", [.string, .string], .int, costFormula: .traversal,
+            .binary {
                 .int(Int64(try lastIndexOf($1, $2, from: nil, &$0)))
             }),
         .member(
-            "lastIndexOf", "string_last_index_of_string_int", [.string, .string, .int], .int, price: .traversal,
-            .many {
+            "lastIndexOf", "string_last_index_of_string_int", [.string, .string, .int], .int, costFormula: .traversal,
+            .variadic {
                 .int(Int64(try lastIndexOf($1[0], $1[1], from: try int($1[2]), &$0)))
             }),
         .member(
-            "substring", "string_substring_int", [.string, .int], .string, price: .text(times: 1, keepsSize: true),
-            .two {
+            "substring", "string_substring_int", [.string, .int], .string, costFormula: .stringScan(passes: 1, keepsSize: true),
+            .binary {
                 frame, text, start in
                 let scalars = try scalars(text, &frame)
                 let start = try int(start)
                 guard (0...scalars.count).contains(start) else { throw outOfRange(start) }
-                return Self.text(scalars[start...])
+                return Self.stringValue(scalars[start...])
             }),
         .member(
             "substring", "string_substring_int_int", [.string, .int, .int], .string,
-            price: .text(times: 1, keepsSize: true),
-            .many { frame, arguments in
+            costFormula: .stringScan(passes: 1, keepsSize: true),
+            .variadic { frame, arguments in
                 let scalars = try scalars(arguments[0], &frame)
                 let (start, end) = (try int(arguments[1]), try int(arguments[2]))
                 if start > end { throw CELFailure("invalid substring range. start: \(start), end: \(end)") }
                 for index in [start, end] where !(0...scalars.count).contains(index) { throw outOfRange(index) }
-                return Self.text(scalars[start..<end])
+                return Self.stringValue(scalars[start..<end])
             })
     ]
 
     private static func indexOf(
         _ text: CELValue, _ part: CELValue, from start: Int, _ frame: inout Frame
     ) throws(CELFailure) -> Int {
-        let wanted = try scalars(part, &frame)
-        if wanted.isEmpty { return start }
+        let needle = try scalars(part, &frame)
+        if needle.isEmpty { return start }
         if start < 0 { throw outOfRange(start) }
         let scalars = try scalars(text, &frame)
-        guard start < scalars.count, wanted.count <= scalars.count else { return -1 }
-        let last = scalars.count - wanted.count
+        guard start < scalars.count, needle.count <= scalars.count else { return -1 }
+        let last = scalars.count - needle.count
         guard start <= last else { return -1 }
-        for place in start...last where scalars[place] == wanted[0] {
-            try frame.budget.take(1)
-            if scalars[place...].starts(with: wanted) { return place }
+        for position in start...last where scalars[position] == needle[0] {
+            try frame.budget.consume(1)
+            if scalars[position...].starts(with: needle) { return position }
         }
         return -1
     }
@@ -112,25 +112,25 @@ enum TextLibrary {
     private static func lastIndexOf(
         _ text: CELValue, _ part: CELValue, from start: Int?, _ frame: inout Frame
     ) throws(CELFailure) -> Int {
-        let wanted = try scalars(part, &frame)
+        let needle = try scalars(part, &frame)
         let scalars = try scalars(text, &frame)
-        if wanted.isEmpty { return start ?? scalars.count }
-        let from = start ?? max(0, scalars.count - 1)
-        if from < 0 { throw outOfRange(from) }
-        guard from < scalars.count, wanted.count <= scalars.count else { return -1 }
-        for place in (0...min(from, scalars.count - wanted.count)).reversed() where scalars[place] == wanted[0] {
-            try frame.budget.take(1)
-            if scalars[place...].starts(with: wanted) { return place }
+        if needle.isEmpty { return start ?? scalars.count }
+        let lastStart = start ?? max(0, scalars.count - 1)
+        if lastStart < 0 { throw outOfRange(lastStart) }
+        guard lastStart < scalars.count, needle.count <= scalars.count else { return -1 }
+        for position in (0...min(lastStart, scalars.count - needle.count)).reversed() where scalars[position] == needle[0] {
+            try frame.budget.consume(1)
+            if scalars[position...].starts(with: needle) { return position }
         }
         return -1
     }
 
-    private static func change(
+    private static func transformOverload(
         _ function: String, _ id: String, _ body: @escaping @Sendable (String) -> String
     ) -> Overload {
         .member(
-            function, id, [.string], .string, price: .text(times: 1, keepsSize: true),
-            .one { _, text in
+            function, id, [.string], .string, costFormula: .stringScan(passes: 1, keepsSize: true),
+            .unary { _, text in
                 .string(body(try string(text)))
             })
     }
@@ -139,23 +139,26 @@ enum TextLibrary {
         String(decoding: text.utf8.map(change), as: UTF8.self)
     }
 
-    private static let changes: [Overload] = [
-        change("lowerAscii", "string_lower_ascii") { mapBytes($0) { $0 &- 65 < 26 ? $0 | 0x20 : $0 } },
-        change("upperAscii", "string_upper_ascii") { mapBytes($0) { $0 &- 97 < 26 ? $0 & 0xDF : $0 } },
-        change("trim", "string_trim") { text in
+    /// The bit in which the lowercase and uppercase forms of an ASCII letter differ.
+    private static let asciiCaseBit: UInt8 = 0x20
+
+    private static let transformOverloads: [Overload] = [
+        transformOverload("lowerAscii", "string_lower_ascii") { mapBytes($0) { $0.isASCIIUppercase ? $0 | asciiCaseBit : $0 } },
+        transformOverload("upperAscii", "string_upper_ascii") { mapBytes($0) { $0.isASCIILowercase ? $0 & ~asciiCaseBit : $0 } },
+        transformOverload("trim", "string_trim") { text in
             let isSpace = { (scalar: Unicode.Scalar) in scalar.properties.isWhitespace }
             let rest = text.unicodeScalars.drop(while: isSpace)
             guard let last = rest.lastIndex(where: { !isSpace($0) }) else { return "" }
             return String(Substring(rest[...last]))
         },
         .member(
-            "replace", "string_replace_string_string", [.string, .string, .string], .string, price: .replace,
-            .many {
+            "replace", "string_replace_string_string", [.string, .string, .string], .string, costFormula: .replace,
+            .variadic {
                 .string(try replace($1, limit: -1, &$0))
             }),
         .member(
-            "replace", "string_replace_string_string_int", [.string, .string, .string, .int], .string, price: .replace,
-            .many { .string(try replace($1, limit: try int($1[3]), &$0)) })
+            "replace", "string_replace_string_string_int", [.string, .string, .string, .int], .string, costFormula: .replace,
+            .variadic { .string(try replace($1, limit: try int($1[3]), &$0)) })
     ]
 
     /// Replaces at most `limit` occurrences; a negative limit means all. It splits at the old text and joins with the
@@ -164,17 +167,19 @@ enum TextLibrary {
         _ arguments: [CELValue], limit: Int, _ frame: inout Frame
     ) throws(CELFailure) -> String {
         let (text, old, new) = (try string(arguments[0]), try string(arguments[1]), try string(arguments[2]))
-        let pieces = try split(text, old, limit: limit < 0 ? -1 : limit.addingReportingOverflow(1).partialValue, &frame)
+        // `Int.max` wraps around to a negative number, which also means no limit.
+        let pieceLimit = limit < 0 ? -1 : limit &+ 1
+        let pieces = try split(text, old, limit: pieceLimit, &frame)
         // An empty search string matches before each character and at the end.
-        let parts = old.isEmpty && limit != 0 ? surrounded(text, limit) : pieces
+        let parts = old.isEmpty && limit != 0 ? splitAtEmptyMatches(text, limit) : pieces
         let length = text.utf8.count + parts.count * new.utf8.count
         if length > CELLimits.resultMax { throw .interrupted }
-        try frame.budget.take(length)
+        try frame.budget.consume(length)
         return parts.joined(separator: new)
     }
 
     /// Splits a string at the first `limit` matches of the empty string, or at all of them if `limit` is negative.
-    private static func surrounded(_ text: String, _ limit: Int) -> [String] {
+    private static func splitAtEmptyMatches(_ text: String, _ limit: Int) -> [String] {
         var parts = [""]
         for scalar in text.unicodeScalars {
             if limit < 0 || parts.count <= limit {
@@ -192,41 +197,41 @@ enum TextLibrary {
         _ text: String, _ separator: String, limit: Int, _ frame: inout Frame
     ) throws(CELFailure) -> [String] {
         if limit == 0 { return [] }
-        try frame.budget.take(text.utf8.count)
-        let most = limit < 0 ? Int.max : limit
+        try frame.budget.consume(text.utf8.count)
+        let partsMax = limit < 0 ? Int.max : limit
         if separator.isEmpty {
             let scalars = Array(text.unicodeScalars)
-            if scalars.count <= most { return scalars.map { String($0) } }
-            guard case .string(let rest) = Self.text(scalars[(most - 1)...]) else { return [] }
-            return scalars.prefix(most - 1).map { String($0) } + [rest]
+            if scalars.count <= partsMax { return scalars.map { String($0) } }
+            guard case .string(let rest) = Self.stringValue(scalars[(partsMax - 1)...]) else { return [] }
+            return scalars.prefix(partsMax - 1).map { String($0) } + [rest]
         }
         var parts: [String] = []
         let bytes = Array(text.utf8)
-        var at = 0
-        while parts.count < most - 1, let place = TextSearch.first(separator, in: text, from: at) {
-            parts.append(String(decoding: bytes[at..<place], as: UTF8.self))
-            at = place + separator.utf8.count
+        var start = 0
+        while parts.count < partsMax - 1, let position = StringSearch.first(separator, in: text, from: start) {
+            parts.append(String(decoding: bytes[start..<position], as: UTF8.self))
+            start = position + separator.utf8.count
         }
-        return parts + [String(decoding: bytes[at...], as: UTF8.self)]
+        return parts + [String(decoding: bytes[start...], as: UTF8.self)]
     }
 
-    private static func strings(_ parts: [String]) -> CELValue { .list(.values(parts.map(CELValue.string))) }
+    private static func listOfStrings(_ parts: [String]) -> CELValue { .list(.values(parts.map(CELValue.string))) }
 
-    private static let lists: [Overload] = [
+    private static let splitAndJoinOverloads: [Overload] = [
         .member(
-            "split", "string_split_string", [.string, .string], .list(.string), price: .split,
-            .two {
-                strings(try split(try string($1), try string($2), limit: -1, &$0))
+            "split", "string_split_string", [.string, .string], .list(.string), costFormula: .split,
+            .binary {
+                listOfStrings(try split(try string($1), try string($2), limit: -1, &$0))
             }),
         .member(
-            "split", "string_split_string_int", [.string, .string, .int], .list(.string), price: .split,
-            .many {
-                strings(try split(try string($1[0]), try string($1[1]), limit: try int($1[2]), &$0))
+            "split", "string_split_string_int", [.string, .string, .int], .list(.string), costFormula: .split,
+            .variadic {
+                listOfStrings(try split(try string($1[0]), try string($1[1]), limit: try int($1[2]), &$0))
             }),
-        .member("join", "list_join", [.list(.string)], .string, price: .join, .one { try join($1, "", &$0) }),
+        .member("join", "list_join", [.list(.string)], .string, costFormula: .join, .unary { try join($1, "", &$0) }),
         .member(
-            "join", "list_join_string", [.list(.string), .string], .string, price: .join,
-            .two {
+            "join", "list_join_string", [.list(.string), .string], .string, costFormula: .join,
+            .binary {
                 try join($1, try string($2), &$0)
             })
     ]
@@ -245,7 +250,7 @@ enum TextLibrary {
             joined += text
             if joined.utf8.count > CELLimits.resultMax { throw .interrupted }
         }
-        try frame.budget.take(joined.utf8.count)
+        try frame.budget.consume(joined.utf8.count)
         return .string(joined)
     }
 
