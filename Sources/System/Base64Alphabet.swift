@@ -10,8 +10,8 @@ package struct Base64Alphabet: Sendable {
     package let values: [UInt8]
     private let isPadded: Bool
 
-    private init(_ last: String, isPadded: Bool) {
-        let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789\(last)".utf8)
+    private init(_ lastTwoDigits: String, isPadded: Bool) {
+        let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789\(lastTwoDigits)".utf8)
         var values = [UInt8](repeating: 255, count: 256)
         for (value, digit) in digits.enumerated() { values[Int(digit)] = UInt8(value) }
         (self.digits, self.values, self.isPadded) = (digits, values, isPadded)
@@ -22,25 +22,26 @@ package struct Base64Alphabet: Sendable {
     }
 
     private func write(_ bytes: UnsafeBufferPointer<UInt8>) -> String {
+        // Each digit encodes 6 bits, so 3 bytes become 4 digits. Padding fills the last group of 4.
         let count = isPadded ? (bytes.count + 2) / 3 * 4 : (bytes.count * 4 + 2) / 3
         return String(unsafeUninitializedCapacity: count) { text in
-            var (bits, waiting, at) = (UInt32(0), UInt32(0), 0)
+            var (bits, pendingBitCount, position) = (UInt32(0), UInt32(0), 0)
             for byte in bytes {
-                bits = bits << 8 | UInt32(byte)
-                waiting += 8
-                while waiting >= 6 {
-                    waiting -= 6
-                    text[at] = digits[Int(bits >> waiting & 63)]
-                    at += 1
+                bits = (bits << 8) | UInt32(byte)
+                pendingBitCount += 8
+                while pendingBitCount >= 6 {
+                    pendingBitCount -= 6
+                    text[position] = digits[Int((bits >> pendingBitCount) & 0x3F)]
+                    position += 1
                 }
             }
-            if waiting > 0 {
-                text[at] = digits[Int(bits << (6 - waiting) & 63)]
-                at += 1
+            if pendingBitCount > 0 {
+                text[position] = digits[Int((bits << (6 - pendingBitCount)) & 0x3F)]
+                position += 1
             }
-            while at < count {
-                text[at] = UInt8(ascii: "=")
-                at += 1
+            while position < count {
+                text[position] = UInt8(ascii: "=")
+                position += 1
             }
             return count
         }

@@ -9,7 +9,7 @@ extension Files {
     ) throws(FileError) {
         let temporary = "\(path).\(getpid())-\(UInt32.random(in: 0 ... .max)).new"
         do throws(FileError) {
-            try fill(temporary, bytes, mode: mode, O_EXCL, isDurable: isDurable)
+            try openAndWrite(temporary, bytes, mode: mode, O_EXCL, isDurable: isDurable)
             try rename(temporary, to: path)
         } catch {
             unlink(temporary)
@@ -25,7 +25,7 @@ extension Files {
     }
 
     /// Syncs a finished temporary file, renames it to `path`, and syncs the directory.
-    package static func keep(_ temporary: String, as path: String) throws(FileError) {
+    package static func renameDurably(_ temporary: String, as path: String) throws(FileError) {
         let file = open(temporary, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", temporary) }
         defer { close(file) }
@@ -43,7 +43,7 @@ extension Files {
     }
 
     /// Opens `path` with the additional `flags`, sets its mode and writes `bytes`.
-    static func fill(
+    static func openAndWrite(
         _ path: String, _ bytes: [UInt8], mode: mode_t, _ flags: Int32, isDurable: Bool
     ) throws(FileError) {
         let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | flags, mode)

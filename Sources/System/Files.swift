@@ -27,15 +27,15 @@ package enum Files {
     package static func makeDirectory(
         _ path: String, mode: mode_t = 0o755, isDurable: Bool = false
     ) throws(FileError) {
-        var isMade = mkdir(path, mode) == 0
-        if !isMade && errno == ENOENT {
+        var wasCreated = mkdir(path, mode) == 0
+        if !wasCreated && errno == ENOENT {
             let parent = parent(of: path)
             guard parent != path, !parent.isEmpty else { throw FileError("mkdir", path, ENOENT) }
             try makeDirectory(parent, mode: mode, isDurable: isDurable)
-            isMade = mkdir(path, mode) == 0
+            wasCreated = mkdir(path, mode) == 0
         }
-        guard isMade || errno == EEXIST else { throw FileError("mkdir", path) }
-        if isMade && isDurable { try syncDirectory(parent(of: path)) }
+        guard wasCreated || errno == EEXIST else { throw FileError("mkdir", path) }
+        if wasCreated && isDurable { try syncDirectory(parent(of: path)) }
     }
 
     /// Creates one directory with exactly this mode, regardless of the umask. Returns false and changes nothing if the
@@ -68,12 +68,13 @@ package enum Files {
     package static func linkStatus(_ path: String) -> FileStatus? { FileStatus(path, follows: false) }
 
     package static func isDirectory(_ path: String) -> Bool { status(path)?.isDirectory ?? false }
+    /// Whether the path itself is a directory, not a link to one.
     package static func isRealDirectory(_ path: String) -> Bool { linkStatus(path)?.isDirectory ?? false }
 
     /// Creates or overwrites the file without replacing its inode. Unlike with `write`, a container that has the file
     /// bind-mounted sees the new content.
     package static func writeInPlace(_ bytes: [UInt8], to path: String, mode: mode_t = 0o644) throws(FileError) {
-        try fill(path, bytes, mode: mode, O_TRUNC, isDurable: false)
+        try openAndWrite(path, bytes, mode: mode, O_TRUNC, isDurable: false)
     }
 
     /// Writes a value to a kernel file, such as a sysctl or a cgroup setting, with a single `write` call.
@@ -155,9 +156,9 @@ package enum Files {
     /// Removes a file or a directory tree without following links or entering another file system. A missing path is
     /// not an error. The tree may be writable by untrusted users, but its parent directories must not be.
     package static func removeTree(_ path: String) throws(FileError) {
-        let folder = parent(of: path)
+        let parentPath = parent(of: path)
         do throws(FileError) {
-            try TenantDirectory(folder.isEmpty ? "." : folder).remove(lastComponent(path))
+            try TenantDirectory(parentPath.isEmpty ? "." : parentPath).remove(lastComponent(path))
         } catch {
             if !error.isMissing { throw error }
         }
@@ -203,6 +204,7 @@ package enum Files {
         guard chmod(path, mode) == 0 else { throw FileError("chmod", path) }
     }
 
+    /// Changes the owner without following a link. The default for `user` leaves the owner unchanged.
     package static func changeOwner(_ path: String, user: uid_t = uid_t.max, group: gid_t) throws(FileError) {
         guard lchown(path, user, group) == 0 else { throw FileError("chown", path) }
     }
@@ -246,14 +248,16 @@ package enum Files {
     /// Returns the mount points below a directory, in the order in which they were mounted.
     package static func mountPoints(below directory: String) throws(FileError) -> [String] {
         try text("/proc/self/mountinfo").split(separator: "\n").compactMap { line in
+            // The fifth field is the mount point.
             let fields = line.split(separator: " ")
             guard fields.count > 4, fields[4].hasPrefix(directory + "/") else { return nil }
             return String(fields[4])
         }
     }
 
+    /// Whether the path is on another device than its parent. A bind mount within one file system is not detected.
     package static func isMountPoint(_ path: String) -> Bool {
-        guard let own = linkStatus(path), let above = linkStatus(parent(of: path)) else { return false }
-        return own.device != above.device
+        guard let entry = linkStatus(path), let parentEntry = linkStatus(parent(of: path)) else { return false }
+        return entry.device != parentEntry.device
     }
 }

@@ -27,8 +27,8 @@ package final class OpenFile: Sendable {
     package var status: FileStatus? { FileStatus(file: descriptor) }
 
     /// Reopens the file for reading. Throws unless it is a regular file.
-    package func reading() throws(FileError) -> OpenFile {
-        guard status?.isKind(S_IFREG) == true else { throw FileError("read (no regular file)", path, EINVAL) }
+    package func openForReading() throws(FileError) -> OpenFile {
+        guard status?.hasFileType(S_IFREG) == true else { throw FileError("read (not a regular file)", path, EINVAL) }
         let file = open(pinnedPath, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path) }
         return OpenFile(file, path)
@@ -41,6 +41,7 @@ package final class OpenFile: Sendable {
         guard chmod(pinnedPath, mode) == 0 else { throw FileError("chmod", path) }
     }
 
+    /// The default for `user` leaves the owner unchanged.
     package func changeOwner(user: uid_t = uid_t.max, group: gid_t) throws(FileError) {
         guard tern_own_file(descriptor, user, group) == 0 else { throw FileError("chown", path) }
     }
@@ -50,7 +51,7 @@ package final class OpenFile: Sendable {
 final class DirectoryStream {
     /// The offset of the name in a directory entry. The fallback is right for all 64-bit machines.
     private static let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 19
-    private static let dot = CChar(46)
+    private static let dot = CChar(UInt8(ascii: "."))
 
     private let stream: OpaquePointer
     private let path: String

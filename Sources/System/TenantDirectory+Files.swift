@@ -4,11 +4,11 @@ import CLinux
 import Glibc
 
 extension TenantDirectory {
-    /// Reads up to `limit` bytes from the regular file at the relative path `inner`.
+    /// Reads up to `limit` bytes from the regular file at the relative path `relativePath`.
     package func read(
-        _ inner: String, links: Links = .inside, limit: Int = Files.fileBytesMax
+        _ relativePath: String, links: Links = .inside, limit: Int = Files.fileBytesMax
     ) throws(FileError) -> [UInt8] {
-        let file = try open(inner, links: links).reading()
+        let file = try open(relativePath, links: links).openForReading()
         return try Files.read(file, limit: limit)
     }
 
@@ -28,21 +28,21 @@ extension TenantDirectory {
 
     /// The status of an entry, without following a link; nil if there is no such entry.
     package func status(_ name: String) -> FileStatus? {
-        Self.isName(name) ? FileStatus(name, in: file.descriptor) : nil
+        Self.isValidName(name) ? FileStatus(name, in: file.descriptor) : nil
     }
 
     /// The target of a symbolic link; nil if the entry is not a link.
     package func readLink(_ name: String) -> String? {
-        guard Self.isName(name) else { return nil }
+        guard Self.isValidName(name) else { return nil }
         var bytes = [CChar](repeating: 0, count: 4096)
         let count = readlinkat(file.descriptor, name, &bytes, bytes.count)
         return count > 0 ? String(decoding: bytes[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self) : nil
     }
 
-    package func rename(_ name: String, to new: String) throws(FileError) {
-        try check(name)
-        try check(new)
-        guard renameat(file.descriptor, name, file.descriptor, new) == 0 else {
+    package func rename(_ name: String, to newName: String) throws(FileError) {
+        try validateName(name)
+        try validateName(newName)
+        guard renameat(file.descriptor, name, file.descriptor, newName) == 0 else {
             throw FileError("rename", "\(path)/\(name)")
         }
     }
@@ -50,7 +50,7 @@ extension TenantDirectory {
     /// Creates a symbolic link called `name`, atomically replacing any link or file of that name.
     package func link(_ target: String, at name: String) throws(FileError) {
         let temporary = name + "_tmp"
-        try check(temporary)
+        try validateName(temporary)
         try remove(temporary)
         guard symlinkat(target, file.descriptor, temporary) == 0 else {
             throw FileError("symlink", "\(path)/\(temporary)")
@@ -73,28 +73,28 @@ extension TenantDirectory {
         let path = "\(path)/\(name)"
         let descriptor = openat(file.descriptor, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw FileError("open", path) }
-        let new = OpenFile(descriptor, path)
+        let newFile = OpenFile(descriptor, path)
         if user != nil || group != nil {
             guard fchown(descriptor, user ?? uid_t.max, group ?? gid_t.max) == 0 else { throw FileError("chown", path) }
         }
         guard fchmod(descriptor, mode) == 0 else { throw FileError("chmod", path) }
-        return new
+        return newFile
     }
 
     /// Removes a file, or a directory with its content, without entering another file system. A missing entry is not an
     /// error.
     package func remove(_ name: String) throws(FileError) {
-        try check(name)
+        try validateName(name)
         var removal = TreeRemoval("\(path)/\(name)")
         try removal.remove(name, in: file.descriptor)
     }
 
-    private func check(_ name: String) throws(FileError) {
-        guard Self.isName(name) else { throw FileError("name", "\(path)/\(name)", EINVAL) }
+    private func validateName(_ name: String) throws(FileError) {
+        guard Self.isValidName(name) else { throw FileError("name", "\(path)/\(name)", EINVAL) }
     }
 
     /// Whether `name` is a single path component that cannot lead out of the directory.
-    private static func isName(_ name: String) -> Bool {
+    private static func isValidName(_ name: String) -> Bool {
         !["", ".", ".."].contains(name) && !name.utf8.contains { $0 == UInt8(ascii: "/") || $0 == 0 }
     }
 }

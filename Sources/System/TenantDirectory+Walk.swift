@@ -24,15 +24,15 @@ extension TenantDirectory {
     /// `visit` returns true for it. Symbolic links are not followed.
     package func forEachFile(_ visit: (TenantEntry) throws(FileError) -> Bool) throws(FileError) {
         var walk = TreeWalk(path)
-        walk.begin(try stream())
+        walk.push(try stream())
         while let stream = walk.current {
             guard let name = try stream.next() else {
                 try walk.leave()
                 continue
             }
             guard let status = FileStatus(name, in: stream.descriptor) else { continue }
-            let isWanted = try visit(TenantEntry(directory: stream.descriptor, name: name, status: status))
-            if isWanted && status.isDirectory { try walk.enter(name, from: stream) }
+            let shouldDescend = try visit(TenantEntry(directory: stream.descriptor, name: name, status: status))
+            if shouldDescend && status.isDirectory { try walk.enter(name, from: stream) }
         }
     }
 }
@@ -58,7 +58,7 @@ private struct TreeWalk {
 
     var current: DirectoryStream? { levels.last?.stream }
 
-    mutating func begin(_ stream: DirectoryStream) {
+    mutating func push(_ stream: DirectoryStream) {
         levels.append(Level(stream: stream, status: FileStatus(file: stream.descriptor)))
     }
 
@@ -66,6 +66,7 @@ private struct TreeWalk {
         guard levels.count < Self.depthMax else { return }
         let opened = openat(stream.descriptor, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard opened >= 0 else {
+            // The pod has removed the directory, or replaced it with a link or a file.
             if [ENOENT, ELOOP, ENOTDIR].contains(errno) { return }
             throw FileError("open", "\(path): \(String(cString: name))")
         }
@@ -73,19 +74,19 @@ private struct TreeWalk {
             levels[levels.count - 1].position = stream.position
             levels[levels.count - 1].stream = nil
         }
-        begin(try DirectoryStream(opened, path))
+        push(try DirectoryStream(opened, path))
     }
 
     /// Returns to the parent directory. If the parent's stream was closed and the pod has since moved the current
     /// directory, `..` no longer leads to the parent. The walk then continues at the nearest ancestor that is still
     /// open.
     mutating func leave() throws(FileError) {
-        guard let left = levels.popLast()?.stream, let above = levels.last, above.stream == nil else { return }
-        let opened = openat(left.descriptor, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard let finished = levels.popLast()?.stream, let parent = levels.last, parent.stream == nil else { return }
+        let opened = openat(finished.descriptor, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if opened >= 0 {
             let stream = try DirectoryStream(opened, path)
-            if let found = FileStatus(file: opened), let known = above.status, found.isSameFile(as: known) {
-                stream.position = above.position
+            if let actual = FileStatus(file: opened), let expected = parent.status, actual.isSameFile(as: expected) {
+                stream.position = parent.position
                 levels[levels.count - 1].stream = stream
                 return
             }

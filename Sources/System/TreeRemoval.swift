@@ -6,11 +6,11 @@ struct TreeRemoval {
     /// Limits the recursion. A directory at this depth is moved to the top of the tree and removed from there.
     private static let depthMax = 32
     /// How often in total a directory may be emptied again because new files appeared. After that, the removal fails.
-    private static let repeatsMax = 1000
+    private static let retriesMax = 1000
 
     private let path: String
-    private var moves = 0
-    private var repeats = 0
+    private var moveCount = 0
+    private var retryCount = 0
 
     init(_ path: String) { self.path = path }
 
@@ -20,31 +20,33 @@ struct TreeRemoval {
     ) throws(FileError) {
         // Try unlink, then rmdir. If the directory is not empty, empty it and try again. The loop is needed because
         // another process may add or replace entries at any time.
-        var movesBefore: Int?
+        var moveCountAtLastAttempt: Int?
         while true {
             if unlinkat(directory, name, 0) == 0 || errno == ENOENT { return }
-            let refusal = errno
-            guard refusal == EISDIR || refusal == EPERM else { throw failure("unlink", name, refusal) }
+            let unlinkError = errno
+            guard unlinkError == EISDIR || unlinkError == EPERM else { throw failure("unlink", name, unlinkError) }
             // For a mount point, rmdir fails with EBUSY, so the mounted files are never touched.
             if unlinkat(directory, name, AT_REMOVEDIR) == 0 || errno == ENOENT { return }
             switch errno {
             case ENOTEMPTY, EEXIST:
-                if movesBefore == moves { try noteRepeat() }
-                movesBefore = moves
-                if let top, depth >= Self.depthMax { return try moveUp(name, directory, top) }
-                try empty(name, directory, top, depth)
-            case ENOTDIR where refusal == EISDIR: try noteRepeat()
-            case let code: throw failure("rmdir", name, code == ENOTDIR ? refusal : code)
+                // A further attempt counts as a retry only if `moveToTop` has added no entries since the last one.
+                if moveCountAtLastAttempt == moveCount { try countRetry() }
+                moveCountAtLastAttempt = moveCount
+                if let top, depth >= Self.depthMax { return try moveToTop(name, directory, top) }
+                try removeContents(name, directory, top, depth)
+            // The directory was replaced by a file between the two calls.
+            case ENOTDIR where unlinkError == EISDIR: try countRetry()
+            case let code: throw failure("rmdir", name, code == ENOTDIR ? unlinkError : code)
             }
         }
     }
 
-    private mutating func noteRepeat() throws(FileError) {
-        repeats += 1
-        guard repeats <= Self.repeatsMax else { throw FileError("remove", path, ENOTEMPTY) }
+    private mutating func countRetry() throws(FileError) {
+        retryCount += 1
+        guard retryCount <= Self.retriesMax else { throw FileError("remove", path, ENOTEMPTY) }
     }
 
-    private mutating func empty(
+    private mutating func removeContents(
         _ name: UnsafePointer<CChar>, _ directory: Int32, _ top: Int32?, _ depth: Int
     ) throws(FileError) {
         let opened = openat(directory, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -59,10 +61,10 @@ struct TreeRemoval {
         }
     }
 
-    private mutating func moveUp(_ name: UnsafePointer<CChar>, _ directory: Int32, _ top: Int32) throws(FileError) {
-        moves += 1
-        let new = ".removed-\(UInt64.random(in: 0 ... .max))"
-        guard renameat(directory, name, top, new) == 0 || errno == ENOENT else { throw failure("rename", name, errno) }
+    private mutating func moveToTop(_ name: UnsafePointer<CChar>, _ directory: Int32, _ top: Int32) throws(FileError) {
+        moveCount += 1
+        let newName = ".removed-\(UInt64.random(in: 0 ... .max))"
+        guard renameat(directory, name, top, newName) == 0 || errno == ENOENT else { throw failure("rename", name, errno) }
     }
 
     private func failure(_ operation: String, _ name: UnsafePointer<CChar>, _ code: Int32) -> FileError {

@@ -33,6 +33,7 @@ package struct RESTClientConfiguration: Sendable {
 package final class RESTClient: ObjectClient {
     private let http: HTTPClient
     private let configuration: RESTClientConfiguration
+    /// `preferred` is the index of the server that is tried first.
     private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
     private let metrics = Mutex<RESTClientMetrics?>(nil)
 
@@ -47,12 +48,12 @@ package final class RESTClient: ObjectClient {
         settings.userAgent = configuration.userAgent
         settings.bearerToken = configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
         http = HTTPClient(configuration: settings, group: group, logger: logger)
-        endpoints = Mutex((try Self.endpoints(configuration.servers), 0))
+        endpoints = Mutex((try Self.parseEndpoints(configuration.servers), 0))
     }
 
     /// Switches to other servers; requests in flight continue.
     package func replace(servers: [String]) throws(HTTPClientError) {
-        let parsed = try Self.endpoints(servers)
+        let parsed = try Self.parseEndpoints(servers)
         endpoints.withLock { $0 = (parsed, 0) }
     }
 
@@ -61,7 +62,7 @@ package final class RESTClient: ObjectClient {
 
     package func shutdown() async { await http.shutdown() }
 
-    private static func endpoints(_ servers: [String]) throws(HTTPClientError) -> [HTTPEndpoint] {
+    private static func parseEndpoints(_ servers: [String]) throws(HTTPClientError) -> [HTTPEndpoint] {
         var parsed: [HTTPEndpoint] = []
         for server in servers {
             guard let (endpoint, _) = HTTPEndpoint.parse(url: server) else {
@@ -77,7 +78,7 @@ package final class RESTClient: ObjectClient {
     package func raw(
         _ method: String, _ target: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer()
     ) async throws(StatusError) -> HTTPClientResponse {
-        try await attempt(method, status: \.status) { (endpoint) throws(HTTPClientError) in
+        try await withFailover(method, status: \.status) { (endpoint) throws(HTTPClientError) in
             try await self.http.send(
                 HTTPClientRequest(
                     method: method, endpoint: endpoint, target: target, headers: headers, body: body,
@@ -87,30 +88,30 @@ package final class RESTClient: ObjectClient {
 
     /// Tries the servers in turn, beginning with the one that answered last. A request other than GET goes to the next
     /// server only if it is known to be safe to repeat.
-    private func attempt<T>(
+    private func withFailover<T>(
         _ method: String, status: (T) -> Int, _ call: (HTTPEndpoint) async throws(HTTPClientError) -> T
     ) async throws(StatusError) -> T {
         let metrics = metrics.withLock { $0 }
-        let (all, first) = endpoints.withLock { ($0.all, $0.preferred) }
-        var last: HTTPClientError = .shutdown
+        let (all, preferredIndex) = endpoints.withLock { ($0.all, $0.preferred) }
+        var lastError: HTTPClientError = .shutdown
         for offset in 0..<all.count {
-            let index = (first + offset) % all.count
-            let began = ContinuousClock.now
+            let index = (preferredIndex + offset) % all.count
+            let start = ContinuousClock.now
             do {
-                let answer = try await call(all[index])
-                metrics?.note(method, all[index], status: status(answer), since: began)
+                let response = try await call(all[index])
+                metrics?.record(method, all[index], status: status(response), since: start)
                 if offset > 0 { endpoints.withLock { if $0.all == all { $0.preferred = index } } }
-                return answer
+                return response
             } catch {
-                metrics?.note(method, all[index], status: nil, since: began)
-                last = error
+                metrics?.record(method, all[index], status: nil, since: start)
+                lastError = error
                 if !error.isSafeToRepeat && method != "GET" { break }
             }
         }
-        throw Self.status(last)
+        throw Self.statusError(lastError)
     }
 
-    private static func status(_ error: HTTPClientError) -> StatusError {
+    private static func statusError(_ error: HTTPClientError) -> StatusError {
         switch error {
         case .closed, .timeout: Status.timeout("the connection to the server was lost: \(error)")
         default: Status.serviceUnavailable("the server cannot be reached: \(error)")
@@ -118,9 +119,9 @@ package final class RESTClient: ObjectClient {
     }
 }
 
-/// Requests and answers.
+// The `ObjectClient` methods and their JSON requests.
 extension RESTClient {
-    private func call(
+    private func requestJSON(
         _ method: String, _ target: String, contentType: String = "application/json", _ body: JSON? = nil
     )
         async throws(StatusError) -> JSON
@@ -128,21 +129,22 @@ extension RESTClient {
         var headers = [("accept", "application/json")]
         if body != nil { headers.append(("content-type", contentType)) }
         let bytes = body.map { ByteBuffer(bytes: $0.serialized()) } ?? ByteBuffer()
-        let answer = try await raw(method, target, headers: headers, body: bytes)
-        return try Self.tree(answer.status, answer.body)
+        let response = try await raw(method, target, headers: headers, body: bytes)
+        return try Self.decodeResponse(response.status, response.body)
     }
 
-    fileprivate static func tree(_ status: Int, _ body: ByteBuffer) throws(StatusError) -> JSON {
-        let tree: JSON
-        do { tree = try JSON.parse(Array(body.readableBytesView)) } catch {
+    /// Returns the JSON body of a successful response, and throws any other response as a `StatusError`.
+    fileprivate static func decodeResponse(_ status: Int, _ body: ByteBuffer) throws(StatusError) -> JSON {
+        let json: JSON
+        do { json = try JSON.parse(Array(body.readableBytesView)) } catch {
             if (200..<300).contains(status) {
-                throw Status.internalError("the server answered something that is no JSON: \(error.message)")
+                throw Status.internalError("the server's response is not valid JSON: \(error.message)")
             }
             throw Status.failure(Status.reason(of: status), String(buffer: body), code: status)
         }
-        if (200..<300).contains(status) { return tree }
-        throw tree.kind == "Status"
-            ? StatusError(status: tree) : Status.failure(Status.reason(of: status), tree.text, code: status)
+        if (200..<300).contains(status) { return json }
+        throw json.kind == "Status"
+            ? StatusError(status: json) : Status.failure(Status.reason(of: status), json.text, code: status)
     }
 
     package func get(
@@ -150,14 +152,14 @@ extension RESTClient {
     ) async throws(StatusError)
         -> JSON
     {
-        try await call("GET", Target.path(resource, namespace, name))
+        try await requestJSON("GET", Target.path(resource, namespace, name))
     }
 
     package func get(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
     ) async throws(StatusError) -> JSON {
-        try await call("GET", Target.path(resource, namespace, name, subresource) + Target.query(parameters))
+        try await requestJSON("GET", Target.path(resource, namespace, name, subresource) + Target.query(parameters))
     }
 
     package func list(
@@ -165,8 +167,9 @@ extension RESTClient {
     )
         async throws(StatusError) -> ObjectList
     {
-        let list = try await call("GET", Target.path(resource, namespace) + Target.query(options))
-        let kind = list.kind.hasSuffix("List") ? String(list.kind.dropLast(4)) : ""
+        let list = try await requestJSON("GET", Target.path(resource, namespace) + Target.query(options))
+        // The items of a list may lack `kind` and `apiVersion`, so they get them from the list.
+        let kind = list.kind.hasSuffix("List") ? String(list.kind.dropLast("List".count)) : ""
         let apiVersion = list.apiVersion
         let items = list["items"]?.elements.map { item in
             var object = item
@@ -189,23 +192,25 @@ extension RESTClient {
             Target.path(resource, namespace)
             + Target.query(
                 options, [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", "\(seconds)")])
-        let stream = try await attempt("GET", status: \.status) { (endpoint) throws(HTTPClientError) in
+        let stream = try await withFailover("GET", status: \.status) { (endpoint) throws(HTTPClientError) in
             try await self.http.stream(
                 HTTPClientRequest(
                     method: "GET", endpoint: endpoint, target: target, headers: [("accept", "application/json")],
                     timeout: self.configuration.timeout))
         }
-        guard stream.status == 200 else { throw await Self.refusal(stream) }
+        guard stream.status == 200 else { throw await Self.readError(stream) }
         let lines = WatchLines(stream.body)
         return WatchStream { try await lines.next() }
     }
 
+    private static let errorBodyBytesMax = 1 << 20
+
     /// Reads the body of a watch that was refused, and returns it as an error.
-    private static func refusal(_ stream: HTTPClientStream) async -> StatusError {
+    private static func readError(_ stream: HTTPClientStream) async -> StatusError {
         var body = ByteBuffer()
         do {
-            while body.readableBytes < 1 << 20, var chunk = try await stream.body.next() { body.writeBuffer(&chunk) }
-            _ = try tree(stream.status, body)
+            while body.readableBytes < errorBodyBytesMax, var chunk = try await stream.body.next() { body.writeBuffer(&chunk) }
+            _ = try decodeResponse(stream.status, body)
             return Status.internalError("a watch was answered with \(stream.status)")
         } catch let error as StatusError {
             return error
@@ -217,20 +222,20 @@ extension RESTClient {
     package func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        try await call("POST", Target.path(resource, namespace, name, subresource), object)
+        try await requestJSON("POST", Target.path(resource, namespace, name, subresource), object)
     }
 
     package func update(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        try await call("PUT", Target.path(resource, namespace, name, subresource), object)
+        try await requestJSON("PUT", Target.path(resource, namespace, name, subresource), object)
     }
 
     package func patch(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        try await call("PATCH", Target.path(resource, namespace, name, subresource), contentType: type.rawValue, patch)
+        try await requestJSON("PATCH", Target.path(resource, namespace, name, subresource), contentType: type.rawValue, patch)
     }
 
     package func delete(
@@ -238,24 +243,24 @@ extension RESTClient {
     )
         async throws(StatusError)
     {
-        _ = try await call("DELETE", Target.path(resource, namespace, name), options.tree)
+        _ = try await requestJSON("DELETE", Target.path(resource, namespace, name), options.json)
     }
 
     package func deleteCollection(
         _ resource: GroupVersionResource, namespace: String?, _ list: ListOptions, _ options: DeleteOptions
     ) async throws(StatusError) {
-        _ = try await call("DELETE", Target.path(resource, namespace) + Target.query(list), options.tree)
+        _ = try await requestJSON("DELETE", Target.path(resource, namespace) + Target.query(list), options.json)
     }
 }
 
 extension DeleteOptions {
     /// The options as the body of a delete request.
-    package var tree: JSON {
-        var tree: JSON = ["kind": "DeleteOptions", "apiVersion": "v1"]
-        if let gracePeriodSeconds { tree["gracePeriodSeconds"] = .int(Int64(gracePeriodSeconds)) }
-        if let propagationPolicy { tree["propagationPolicy"] = .string(propagationPolicy) }
-        if let uid { tree["preconditions", "uid"] = .string(uid) }
-        if let resourceVersion { tree["preconditions", "resourceVersion"] = .string(resourceVersion) }
-        return tree
+    package var json: JSON {
+        var json: JSON = ["kind": "DeleteOptions", "apiVersion": "v1"]
+        if let gracePeriodSeconds { json["gracePeriodSeconds"] = .int(Int64(gracePeriodSeconds)) }
+        if let propagationPolicy { json["propagationPolicy"] = .string(propagationPolicy) }
+        if let uid { json["preconditions", "uid"] = .string(uid) }
+        if let resourceVersion { json["preconditions", "resourceVersion"] = .string(resourceVersion) }
+        return json
     }
 }

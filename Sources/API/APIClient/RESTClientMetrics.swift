@@ -15,7 +15,7 @@ struct RESTClientMetrics: Sendable {
     }
 
     /// Records a request. `status` is nil if no response arrived.
-    func note(_ method: String, _ endpoint: HTTPEndpoint, status: Int?, since start: ContinuousClock.Instant) {
+    func record(_ method: String, _ endpoint: HTTPEndpoint, status: Int?, since start: ContinuousClock.Instant) {
         let host = "\(endpoint.host):\(endpoint.port)"
         requests.add(1, [status.map { "\($0)" } ?? "<error>", host, method])
         durations.observe((ContinuousClock.now - start) / .seconds(1), [host, method])

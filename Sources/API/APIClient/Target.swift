@@ -6,7 +6,8 @@ enum Target {
     static func path(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String? = nil, _ subresource: String? = nil
     ) -> String {
-        // A metric's name takes the position of a resource or subresource, and may contain any character except `/`.
+        // In the custom and external metrics APIs, a metric's name takes the position of a resource or subresource, and
+        // may contain any character except `/`.
         let encoded = GroupVersionResource(resource.group, resource.version, percentEncode(resource.resource))
         return encoded.path(
             namespace: namespace.map { percentEncode($0) }, name: name.map { percentEncode($0, keeping: ":*") },
@@ -17,14 +18,14 @@ enum Target {
         query(ListOptions(), parameters.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
-    static func query(_ options: ListOptions, _ more: [(String, String)] = []) -> String {
-        var pairs = more
+    static func query(_ options: ListOptions, _ extraParameters: [(String, String)] = []) -> String {
+        var pairs = extraParameters
         if !options.labelSelector.isEmpty { pairs.append(("labelSelector", options.labelSelector)) }
         if !options.fieldSelector.isEmpty { pairs.append(("fieldSelector", options.fieldSelector)) }
         if !options.resourceVersion.isEmpty { pairs.append(("resourceVersion", options.resourceVersion)) }
         if options.limit > 0 { pairs.append(("limit", "\(options.limit)")) }
         if !options.continueToken.isEmpty { pairs.append(("continue", options.continueToken)) }
         if pairs.isEmpty { return "" }
-        return "?" + pairs.map { "\($0.0)=\(percentEncode($0.1))" }.joined(separator: "&")
+        return "?" + pairs.map { name, value in "\(name)=\(percentEncode(value))" }.joined(separator: "&")
     }
 }

@@ -4,10 +4,10 @@ import Synchronization
 
 /// Caches the token, and rereads the file periodically.
 final class TokenFile: Sendable {
-    static let freshFor: Duration = .seconds(10)
+    static let cacheDuration: Duration = .seconds(10)
 
     private let path: String
-    private let cached = Mutex<(token: String, at: ContinuousClock.Instant)?>(nil)
+    private let cached = Mutex<(token: String, readAt: ContinuousClock.Instant)?>(nil)
 
     init(_ path: String) { self.path = path }
 
@@ -15,9 +15,10 @@ final class TokenFile: Sendable {
     var token: String? {
         let now = ContinuousClock.now
         return cached.withLock { cached in
-            if let found = cached, now - found.at < Self.freshFor { return found.token }
+            if let entry = cached, now - entry.readAt < Self.cacheDuration { return entry.token }
             do {
                 let text = try PrivateFile.read(path)
+                // Drop whitespace and control characters, such as the final newline.
                 let token = String(decoding: text.utf8.filter { $0 > 0x20 }, as: UTF8.self)
                 cached = (token, now)
                 return token

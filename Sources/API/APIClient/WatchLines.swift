@@ -11,6 +11,7 @@ final class WatchLines: Sendable {
     static let lineBytesMax = 16 << 20
 
     private let body: HTTPBodyStream
+    /// Bytes that were received but not decoded yet.
     private let pending = Mutex(ByteBuffer())
 
     init(_ body: HTTPBodyStream) { self.body = body }
@@ -19,11 +20,11 @@ final class WatchLines: Sendable {
     func next() async throws -> WatchEvent? {
         while true {
             if let line = takeLine() {
-                if let event = try Self.event(line) { return event }
+                if let event = try Self.parseEvent(line) { return event }
                 continue
             }
             guard pending.withLock({ $0.readableBytes }) < Self.lineBytesMax else {
-                throw Status.internalError("a watch event is above \(Self.lineBytesMax) bytes")
+                throw Status.internalError("a watch event is larger than \(Self.lineBytesMax) bytes")
             }
             let chunk: ByteBuffer?
             do { chunk = try await body.next() } catch { return nil }
@@ -43,14 +44,14 @@ final class WatchLines: Sendable {
     }
 
     /// Parses one line of a watch; nil for an empty line or an unknown event type.
-    static func event(_ line: [UInt8]) throws -> WatchEvent? {
-        if line.allSatisfy({ $0 == 0x20 || $0 == 0x0d }) { return nil }
-        let tree: JSON
-        do { tree = try JSON.parse(line) } catch {
-            throw Status.internalError("a watch event is no JSON: \(error.message)")
+    static func parseEvent(_ line: [UInt8]) throws -> WatchEvent? {
+        if line.allSatisfy({ $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\r") }) { return nil }
+        let json: JSON
+        do { json = try JSON.parse(line) } catch {
+            throw Status.internalError("a watch event is not valid JSON: \(error.message)")
         }
-        let object = tree["object"] ?? .null
-        switch tree["type"]?.string {
+        let object = json["object"] ?? .null
+        switch json["type"]?.string {
         case "ADDED": return .added(object)
         case "MODIFIED": return .modified(object)
         case "DELETED": return .deleted(object)

@@ -7,13 +7,13 @@ import Synchronization
 
 package struct ComponentLogs: Sendable {
     package static let prefix = "/containerLogs/kube-system/"
-    private static let pollEvery: Duration = .milliseconds(200)
-    private let book: LogBook
+    private static let pollInterval: Duration = .milliseconds(200)
+    private let buffer: LogBuffer
     private let host: String
     private let components: Set<String>
 
-    package init(_ book: LogBook, host: String, components: Set<String>) {
-        self.book = book
+    package init(_ buffer: LogBuffer, host: String, components: Set<String>) {
+        self.buffer = buffer
         self.host = host
         self.components = components
     }
@@ -21,6 +21,7 @@ package struct ComponentLogs: Sendable {
     /// The component that a URL path refers to; nil if it is not part of this process.
     package func component(of path: String) -> String? {
         guard path.hasPrefix(Self.prefix) else { return nil }
+        // The rest of the path is `<pod>/<container>`, and the container is named after the component.
         let names = path.dropFirst(Self.prefix.count).split(separator: "/", omittingEmptySubsequences: false)
         guard names.count == 2, components.contains(String(names[1])), names[0] == "\(names[1])-\(host)" else {
             return nil
@@ -28,34 +29,35 @@ package struct ComponentLogs: Sendable {
         return String(names[1])
     }
 
+    /// Sends the component's log. With `follow`, it polls for new lines until the client disconnects.
     package func serve(_ component: String, _ request: HTTPRequest, _ response: HTTPResponseWriter) async {
-        func refuse(_ message: String) {
+        func sendBadRequest(_ message: String) {
             response.send(status: 400, headers: [("content-type", "text/plain")], body: ByteBuffer(string: message))
         }
         if ["true", "1"].contains(request.query("previous")) {
-            return refuse("previous terminated container \(Go.quote(component)) not found")
+            return sendBadRequest("previous terminated container \(Go.quote(component)) not found")
         }
         var selection: LogSelection
         do throws(LogSelectionError) {
             selection = try LogSelection(request, now: Int64(Timestamp.nowSeconds() * 1000))
-        } catch { return refuse(error.message) }
-        let closed = Closed()
+        } catch { return sendBadRequest(error.message) }
+        let closed = ClosedFlag()
         response.onClose { closed.isSet.store(true, ordering: .relaxed) }
         response.sendHead(status: 200, headers: [("content-type", "text/plain")])
-        var next: UInt64 = 0
+        var nextLineNumber: UInt64 = 0
         repeat {
-            let found = book.lines(of: component, from: next)
-            next = found.next
-            let text = selection.text(of: found.lines)
+            let batch = buffer.lines(of: component, from: nextLineNumber)
+            nextLineNumber = batch.next
+            let text = selection.text(of: batch.lines)
             if !text.isEmpty { response.write(ByteBuffer(string: text)) }
             guard selection.follows, !selection.isComplete else { break }
-            do { try await Task.sleep(for: Self.pollEvery) } catch { break }
+            do { try await Task.sleep(for: Self.pollInterval) } catch { break }
             await withCheckedContinuation { continuation in response.onWritable { continuation.resume() } }
         } while !closed.isSet.load(ordering: .relaxed)
         response.end()
     }
 
-    private final class Closed: Sendable {
+    private final class ClosedFlag: Sendable {
         let isSet = Atomic(false)
     }
 }

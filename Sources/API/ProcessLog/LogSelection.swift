@@ -8,7 +8,7 @@ package struct LogSelectionError: Error, Hashable, Sendable {
 
 package struct LogSelection: Hashable, Sendable {
     package private(set) var follows = false
-    private var hasTimes = false
+    private var includesTimestamps = false
     private var tailLines: Int?
     private var bytesLeft: Int?
     /// Milliseconds since 1970.
@@ -18,14 +18,15 @@ package struct LogSelection: Hashable, Sendable {
     package init(_ request: HTTPRequest, now: Int64) throws(LogSelectionError) {
         func flag(_ name: String) -> Bool { ["true", "1"].contains(request.query(name)) }
         follows = flag("follow")
-        hasTimes = flag("timestamps")
+        includesTimestamps = flag("timestamps")
         tailLines = try Self.number(request, "tailLines")
         bytesLeft = try Self.number(request, "limitBytes")
         if let seconds = try Self.number(request, "sinceSeconds") {
+            // The cap of 136 years prevents an overflow.
             since = now - Int64(min(seconds, 1 << 32)) * 1000
         } else if let text = request.query("sinceTime") {
             guard let time = Timestamp.milliseconds(text) else {
-                throw LogSelectionError(message: "sinceTime \(Go.quote(text)) is no RFC 3339 time")
+                throw LogSelectionError(message: "sinceTime \(Go.quote(text)) is not an RFC 3339 time")
             }
             since = time
         }
@@ -34,7 +35,7 @@ package struct LogSelection: Hashable, Sendable {
     private static func number(_ request: HTTPRequest, _ name: String) throws(LogSelectionError) -> Int? {
         guard let text = request.query(name), !text.isEmpty else { return nil }
         guard let value = Int(text), value >= 0 else {
-            throw LogSelectionError(message: "\(name) \(Go.quote(text)) is no whole number")
+            throw LogSelectionError(message: "\(name) \(Go.quote(text)) is not a non-negative integer")
         }
         return value
     }
@@ -45,13 +46,13 @@ package struct LogSelection: Hashable, Sendable {
     /// Selects and formats lines for the response. `tailLines` applies only to the first call, and `limitBytes` to all
     /// calls together.
     package mutating func text(of lines: [LogLine]) -> String {
-        var wanted = lines[...]
-        if let since { wanted = wanted.drop { $0.time < since } }
-        if let tailLines { wanted = wanted.suffix(tailLines) }
+        var selected = lines[...]
+        if let since { selected = selected.drop { $0.time < since } }
+        if let tailLines { selected = selected.suffix(tailLines) }
         tailLines = nil
-        let text = wanted.map { (hasTimes ? Timestamp.microseconds($0.time) + " " : "") + $0.text + "\n" }.joined()
-        guard let left = bytesLeft else { return text }
-        bytesLeft = max(0, left - text.utf8.count)
-        return text.utf8.count <= left ? text : String(decoding: text.utf8.prefix(left), as: UTF8.self)
+        let text = selected.map { (includesTimestamps ? Timestamp.microseconds($0.time) + " " : "") + $0.text + "\n" }.joined()
+        guard let byteLimit = bytesLeft else { return text }
+        bytesLeft = max(0, byteLimit - text.utf8.count)
+        return text.utf8.count <= byteLimit ? text : String(decoding: text.utf8.prefix(byteLimit), as: UTF8.self)
     }
 }

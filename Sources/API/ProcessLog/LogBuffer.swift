@@ -16,35 +16,37 @@ package struct LogLine: Hashable, Sendable {
     }
 }
 
-package final class LogBook: Sendable {
+package final class LogBuffer: Sendable {
     /// The size limit of the buffer.
     package static let bytesMax = 4 << 20
     /// The memory overhead of one line.
-    private static let lineBytes = 64
+    private static let lineOverheadBytes = 64
 
     private struct State {
         var lines: [LogLine] = []
         /// The array index of the oldest retained line.
         var head = 0
         /// The sequence number of the line at `head`. Every line has its own number, which is never reused.
-        var first: UInt64 = 0
+        var firstNumber: UInt64 = 0
         var bytes = 0
     }
     private let state = Mutex(State())
     private let bytesMax: Int
 
-    package init(bytesMax: Int = LogBook.bytesMax) { self.bytesMax = bytesMax }
+    package init(bytesMax: Int = LogBuffer.bytesMax) { self.bytesMax = bytesMax }
 
     package func append(_ line: LogLine) {
         state.withLock { state in
             state.lines.append(line)
-            state.bytes += line.text.utf8.count + Self.lineBytes
+            state.bytes += line.text.utf8.count + Self.lineOverheadBytes
             while state.bytes > bytesMax, state.head < state.lines.count - 1 {
-                state.bytes -= state.lines[state.head].text.utf8.count + Self.lineBytes
+                state.bytes -= state.lines[state.head].text.utf8.count + Self.lineOverheadBytes
                 state.lines[state.head].text = ""
                 state.head += 1
-                state.first += 1
+                state.firstNumber += 1
             }
+            // Remove the dropped lines only when they fill half the array, so that appending takes amortized constant
+            // time.
             guard state.head > state.lines.count / 2 else { return }
             state.lines.removeFirst(state.head)
             state.head = 0
@@ -55,9 +57,9 @@ package final class LogBook: Sendable {
     /// to the following call to get only new lines.
     package func lines(of component: String, from number: UInt64 = 0) -> (lines: [LogLine], next: UInt64) {
         state.withLock { state in
-            let next = state.first + UInt64(state.lines.count - state.head)
+            let next = state.firstNumber + UInt64(state.lines.count - state.head)
             guard number < next else { return ([], next) }
-            let start = state.head + Int(max(number, state.first) - state.first)
+            let start = state.head + Int(max(number, state.firstNumber) - state.firstNumber)
             return (state.lines[start...].filter { $0.component == component || $0.component.isEmpty }, next)
         }
     }
