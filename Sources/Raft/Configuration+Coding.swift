@@ -7,7 +7,8 @@ extension Configuration {
         var lists = [voters, outgoing, learners]
         if !former.isEmpty || witness != nil { lists.append(former) }
         if let witness { lists.append([witness]) }
-        var bytes: [UInt8] = [UInt8(lists.count - 2)]
+        let version = UInt8(lists.count - 2)  // Three lists are version 1, and each further list adds 1.
+        var bytes: [UInt8] = [version]
         for list in lists {
             bytes.append(UInt8(truncatingIfNeeded: list.count))
             for peer in list {
@@ -28,21 +29,23 @@ extension Configuration {
             guard let list = Configuration.decodeList(&rest, Configuration.peersMax) else { return nil }
             lists.append(list)
         }
-        guard !lists[0].isEmpty else { return nil }
-        var left: [PeerID] = [], witnesses: [PeerID] = []
+        let (voters, outgoing, learners) = (lists[0], lists[1], lists[2])
+        guard !voters.isEmpty else { return nil }
+        var formerMembers: [PeerID] = [], witnesses: [PeerID] = []
         if version >= 2 {
             guard let list = Configuration.decodeList(&rest, Configuration.formerMax) else { return nil }
-            left = list
+            formerMembers = list
         }
         if version >= 3 {
             guard let list = Configuration.decodeList(&rest, 1), !list.isEmpty else { return nil }
             witnesses = list
         }
-        self.init(voters: lists[0], outgoing: lists[1], learners: lists[2], witness: witnesses.first)
-        former = left
+        self.init(voters: voters, outgoing: outgoing, learners: learners, witness: witnesses.first)
+        former = formerMembers
         guard rest.isEmpty, witness == witnesses.first else { return nil }
     }
 
+    /// Consumes a count byte and that many 8-byte IDs; nil if bytes are missing or the count exceeds `max`.
     private static func decodeList(_ rest: inout ArraySlice<UInt8>, _ max: Int) -> [PeerID]? {
         guard let count = rest.popFirst(), Int(count) <= max, rest.count >= Int(count) * 8 else { return nil }
         var list: [PeerID] = []

@@ -26,10 +26,10 @@ package struct Configuration: Hashable, Sendable {
 
     /// Sorts the lists and removes duplicates. `witness` is ignored unless it is in one of the lists.
     package init(voters: [PeerID], outgoing: [PeerID] = [], learners: [PeerID] = [], witness: PeerID? = nil) {
-        self.voters = Configuration.ordered(voters)
-        self.outgoing = Configuration.ordered(outgoing)
+        self.voters = Configuration.sortedUnique(voters)
+        self.outgoing = Configuration.sortedUnique(outgoing)
         let voting = self.voters
-        self.learners = Configuration.ordered(learners).filter { !voting.contains($0) }
+        self.learners = Configuration.sortedUnique(learners).filter { !voting.contains($0) }
         self.witness = contains(witness) ? witness : nil
     }
 
@@ -41,25 +41,25 @@ package struct Configuration: Hashable, Sendable {
     /// The voters that store data and may lead, including outgoing voters: all voters except the witness.
     package var dataVoters: [PeerID] { allVoters.filter { $0 != witness } }
     /// This configuration without the witness.
-    package var withData: Configuration {
+    package var withoutWitness: Configuration {
         let others = outgoing.filter { $0 != witness }
         return Configuration(
             voters: voters.filter { $0 != witness }, outgoing: others, learners: learners.filter { $0 != witness })
     }
     package func contains(_ peer: PeerID) -> Bool { isVoter(peer) || learners.contains(peer) }
     /// All members, sorted and without repeats.
-    package var peers: [PeerID] { Configuration.ordered(voters + outgoing + learners) }
-    package var allVoters: [PeerID] { Configuration.ordered(voters + outgoing) }
+    package var peers: [PeerID] { Configuration.sortedUnique(voters + outgoing + learners) }
+    package var allVoters: [PeerID] { Configuration.sortedUnique(voters + outgoing) }
 
     /// Returns this configuration as the successor of `previous`: the members that it drops are added to `former`.
-    func following(_ previous: Configuration) -> Configuration {
+    func asSuccessor(of previous: Configuration) -> Configuration {
         var next = self
         next.former = previous.former.filter { !contains($0) } + previous.peers.filter { !contains($0) }
         next.former.removeFirst(max(0, next.former.count - Configuration.formerMax))
         return next
     }
 
-    private static func ordered(_ peers: [PeerID]) -> [PeerID] {
+    private static func sortedUnique(_ peers: [PeerID]) -> [PeerID] {
         var result: [PeerID] = []
         for peer in peers.sorted() where result.last != peer { result.append(peer) }
         return result
@@ -94,13 +94,13 @@ extension Configuration {
     }
 
     /// Returns the greatest value that a quorum has reached, for example a log index. Nil if there are no voters.
-    package func reached<Value: Comparable>(_ value: (PeerID) -> Value) -> Value? {
-        guard let first = Configuration.reached(by: voters, value) else { return nil }
-        guard isJoint, let second = Configuration.reached(by: outgoing, value) else { return first }
+    package func quorumValue<Value: Comparable>(_ value: (PeerID) -> Value) -> Value? {
+        guard let first = Configuration.quorumValue(of: voters, value) else { return nil }
+        guard isJoint, let second = Configuration.quorumValue(of: outgoing, value) else { return first }
         return min(first, second)
     }
 
-    private static func reached<Value: Comparable>(by voters: [PeerID], _ value: (PeerID) -> Value) -> Value? {
+    private static func quorumValue<Value: Comparable>(of voters: [PeerID], _ value: (PeerID) -> Value) -> Value? {
         guard !voters.isEmpty else { return nil }
         let values = voters.map(value).sorted(by: >)
         return values[voters.count / 2]

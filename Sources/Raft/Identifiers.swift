@@ -1,5 +1,5 @@
 // Raft's counters and IDs. Each is a distinct type, so that an index is never passed where a term is meant. Arithmetic
-// wraps instead of trapping, because values also come from other peers. `Message.isSane` rejects a value above
+// wraps instead of trapping, because values also come from other peers. `Message.isWellFormed` rejects a value above
 // `counterMax` before it is used.
 
 /// The greatest term or index that a message may have; additions to it cannot wrap.

@@ -9,7 +9,7 @@ struct Log: Sendable {
     /// The index up to which the log survives a crash.
     private(set) var durable: LogIndex
     /// The index up to which entries were handed to storage in a `Save`.
-    private(set) var handed: LogIndex
+    private(set) var handedToStorage: LogIndex
     /// The sum of `Entry.cost` over all entries.
     private(set) var bytes: Int
 
@@ -17,12 +17,12 @@ struct Log: Sendable {
         self.base = base
         self.entries = entries
         durable = entries.last?.index ?? base.index
-        handed = durable
+        handedToStorage = durable
         bytes = entries.reduce(0) { $0 + $1.cost }
     }
 
     var last: EntryID { entries.last.map { EntryID(index: $0.index, term: $0.term) } ?? base }
-    var hasUnsaved: Bool { handed < last.index }
+    var hasUnsaved: Bool { handedToStorage < last.index }
 
     /// The term of the entry at an index; nil outside `base...last`.
     func term(at index: LogIndex) -> Term? {
@@ -30,7 +30,7 @@ struct Log: Sendable {
         return offset(of: index).map { entries[$0].term }
     }
 
-    func holds(_ id: EntryID) -> Bool { term(at: id.index) == id.term }
+    func contains(_ id: EntryID) -> Bool { term(at: id.index) == id.term }
 
     func entry(at index: LogIndex) -> Entry? { offset(of: index).map { entries[$0] } }
 
@@ -81,7 +81,7 @@ extension Log {
         for entry in entries[start...] { bytes -= entry.cost }
         entries.removeSubrange(start...)
         durable = min(durable, index.previous)
-        handed = min(handed, index.previous)
+        handedToStorage = min(handedToStorage, index.previous)
     }
 
     /// Drops the entries up to `index`. Does nothing if the log does not contain that index.
@@ -102,17 +102,17 @@ extension Log {
     /// any more.
     mutating func rebase(to id: EntryID) {
         compact(to: id.index)
-        handed = max(handed, id.index)
+        handedToStorage = max(handedToStorage, id.index)
         durable = max(durable, id.index)
     }
 
     /// Returns the entries that were not in any `Save` yet, and marks them as handed to storage.
     mutating func takeUnsaved() -> [Entry] {
-        defer { handed = last.index }
-        return slice(from: handed.next)
+        defer { handedToStorage = last.index }
+        return slice(from: handedToStorage.next)
     }
 
     mutating func markDurable(through index: LogIndex) {
-        durable = max(durable, min(index, handed))
+        durable = max(durable, min(index, handedToStorage))
     }
 }

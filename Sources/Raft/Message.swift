@@ -1,5 +1,5 @@
 // The Raft messages between peers. The transport may lose, repeat, delay and reorder them. A received message may be
-// malformed, so `isSane` is checked first.
+// malformed, so `isWellFormed` is checked first.
 
 /// A message between two peers. `term` is the sender's term. In a pre-vote request and its grant, it is the term in
 /// which the candidate would campaign.
@@ -61,11 +61,11 @@ package struct Message: Hashable, Sendable {
         /// For a rejection: the last entry at which the logs can still agree, where the leader should try next.
         package var rejection: EntryID?
         /// The sender has lost log entries and is fetching them again, so its acknowledgements do not count yet.
-        package var isAmnesiac: Bool
-        package init(index: LogIndex, rejection: EntryID? = nil, isAmnesiac: Bool = false) {
+        package var hasLostItsLog: Bool
+        package init(index: LogIndex, rejection: EntryID? = nil, hasLostItsLog: Bool = false) {
             self.index = index
             self.rejection = rejection
-            self.isAmnesiac = isAmnesiac
+            self.hasLostItsLog = hasLostItsLog
         }
     }
 }
@@ -85,7 +85,7 @@ package struct SnapshotMetadata: Hashable, Sendable {
 
 extension Message {
     /// Whether this is a message that only leaders send.
-    var claimsToLead: Bool {
+    var isLeaderMessage: Bool {
         switch body {
         case .append, .heartbeat, .commit, .installSnapshot, .timeoutNow: true
         default: false
@@ -94,30 +94,30 @@ extension Message {
 
     /// False for a message that no correct peer sends: counters out of range, entries out of order, undecodable
     /// configurations.
-    package var isSane: Bool {
+    package var isWellFormed: Bool {
         guard term.rawValue <= counterMax else { return false }
         switch body {
-        case .preVote(let last): return last.isSane(in: term)
-        case .vote(let last, _): return last.isSane(in: term)
-        case .append(let append): return append.isSane(in: term)
+        case .preVote(let last): return last.isWellFormed(in: term)
+        case .vote(let last, _): return last.isWellFormed(in: term)
+        case .append(let append): return append.isWellFormed(in: term)
         case .appendResponse(let response):
             return response.index.rawValue <= counterMax && (response.rejection?.index.rawValue ?? 0) <= counterMax
         case .heartbeat(let commit, _), .commit(let commit), .readIndexResponse(_, let commit):
             return commit.rawValue <= counterMax
         case .installSnapshot(let metadata):
-            return metadata.id.isSane(in: term) && metadata.index > .zero && !metadata.configuration.voters.isEmpty
+            return metadata.id.isWellFormed(in: term) && metadata.index > .zero && !metadata.configuration.voters.isEmpty
         case .preVoteResponse, .voteResponse, .heartbeatResponse, .readIndex, .timeoutNow: return true
         }
     }
 }
 
 extension EntryID {
-    func isSane(in term: Term) -> Bool { index.rawValue <= counterMax && self.term <= term }
+    func isWellFormed(in term: Term) -> Bool { index.rawValue <= counterMax && self.term <= term }
 }
 
 extension Message.Append {
-    func isSane(in term: Term) -> Bool {
-        guard previous.isSane(in: term), commit.rawValue <= counterMax else { return false }
+    func isWellFormed(in term: Term) -> Bool {
+        guard previous.isWellFormed(in: term), commit.rawValue <= counterMax else { return false }
         var last = previous
         for entry in entries {
             guard entry.index == last.index.next, entry.term >= last.term, entry.term <= term else { return false }

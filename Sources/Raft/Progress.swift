@@ -30,15 +30,15 @@ struct Progress: Sendable {
     /// The commit index that was last sent to this peer.
     var commitSent = LogIndex.zero
     /// Whether the peer's log was damaged, so that its acknowledgements do not count.
-    var isAmnesiac = false
+    var hasLostItsLog = false
     /// The tick at which the leader last asked whether entries in flight had arrived.
-    var askedTick: UInt64?
+    var lastProbeTick: UInt64?
     /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
     /// The value of `LeaderState.elapsed` when the peer was last heard from.
-    var heardAt = 0
+    var lastHeardAt = 0
     /// The ticks in which the peer acknowledged nothing new although entries were outstanding.
-    var waitingTicks = 0
+    var stalledTicks = 0
 
     init(id: PeerID, next: LogIndex, isActive: Bool) {
         self.id = id
@@ -47,7 +47,7 @@ struct Progress: Sendable {
     }
 
     /// The index that counts toward the commit quorum: `match`, or zero while the peer's log is damaged.
-    var counted: LogIndex { isAmnesiac ? .zero : match }
+    var matchForQuorum: LogIndex { hasLostItsLog ? .zero : match }
 
     var isReplicating: Bool {
         if case .replicate = state { return true }
@@ -64,14 +64,14 @@ extension Progress {
 
     /// Records that the peer has acknowledged the entries up to `index`. `base` is the leader's last compacted index.
     mutating func accept(_ index: LogIndex, base: LogIndex) {
-        if index > match { waitingTicks = 0 }
+        if index > match { stalledTicks = 0 }
         match = max(match, index)
-        let hasAll = next <= match.next
+        let hasAcknowledgedAllSent = next <= match.next
         next = max(next, match.next)
         switch state {
         case .probe:
             // An index below the probed one answers an older message, for example the first of two snapshots.
-            if hasAll { state = .replicate(Inflights()) }
+            if hasAcknowledgedAllSent { state = .replicate(Inflights()) }
         case .replicate(var inflights):
             // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
             state = .probe(isSent: true)
@@ -84,8 +84,8 @@ extension Progress {
 
     /// Handles a rejected append: the entry at `index` did not match, and the logs may match up to `hint`. A stale
     /// rejection changes nothing. If the rejection gives no new information, the next probe waits for a heartbeat.
-    mutating func reject(_ index: LogIndex, hint: LogIndex, isAmnesiac: Bool, committed: LogIndex) {
-        if isAmnesiac && hint < match { match = .zero }
+    mutating func reject(_ index: LogIndex, hint: LogIndex, hasLostItsLog: Bool, committed: LogIndex) {
+        if hasLostItsLog && hint < match { match = .zero }
         switch state {
         case .snapshot: return
         case .replicate:
@@ -105,32 +105,34 @@ extension Progress {
 
 /// The appends in flight to one follower, oldest first.
 struct Inflights: Sendable, Equatable {
-    private struct Flight: Sendable, Equatable {
+    private struct InflightAppend: Sendable, Equatable {
         var last: LogIndex
         var bytes: Int
     }
-    private var flights: [Flight] = []
-    /// The position in `flights` of the oldest unacknowledged append.
+    private var appends: [InflightAppend] = []
+    /// The position in `appends` of the oldest unacknowledged append.
     private var head = 0
+    /// Acknowledged appends are removed from the array in batches, once there are more than this.
+    private static let acknowledgedKeptMax = 64
     private(set) var bytes = 0
 
-    var count: Int { flights.count - head }
+    var count: Int { appends.count - head }
 
     mutating func add(last: LogIndex, bytes: Int) {
-        flights.append(Flight(last: last, bytes: bytes))
+        appends.append(InflightAppend(last: last, bytes: bytes))
         self.bytes += bytes
     }
 
     mutating func free(through index: LogIndex) {
-        while head < flights.count, flights[head].last <= index {
-            bytes -= flights[head].bytes
+        while head < appends.count, appends[head].last <= index {
+            bytes -= appends[head].bytes
             head += 1
         }
-        if head == flights.count {
-            flights.removeAll(keepingCapacity: true)
+        if head == appends.count {
+            appends.removeAll(keepingCapacity: true)
             head = 0
-        } else if head > 64 {
-            flights.removeFirst(head)
+        } else if head > Self.acknowledgedKeptMax {
+            appends.removeFirst(head)
             head = 0
         }
     }

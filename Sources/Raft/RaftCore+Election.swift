@@ -3,10 +3,10 @@
 extension RaftCore {
     mutating func stepElection(_ message: Message) {
         switch message.body {
-        case .preVote(let last): answerPreVote(message, last: last)
-        case .vote(let last, let isTransfer): if isTransfer || isFreeToHelp() { answerVote(message, last: last) }
-        case .preVoteResponse(let granted): countPreVote(message, granted: granted)
-        case .voteResponse(let granted): countVote(message, granted: granted)
+        case .preVote(let last): handlePreVote(message, last: last)
+        case .vote(let last, let isTransfer): if isTransfer || leaseAllowsVoting() { handleVote(message, last: last) }
+        case .preVoteResponse(let granted): handlePreVoteResponse(message, granted: granted)
+        case .voteResponse(let granted): handleVoteResponse(message, granted: granted)
         case .timeoutNow:
             if case .follower = role, mayCampaign, !isApplyingSuspended { campaign(isTransfer: true) }
         default: break
@@ -19,48 +19,48 @@ extension RaftCore {
         return last.term > own.term || (last.term == own.term && last.index >= own.index)
     }
 
-    private mutating func answerPreVote(_ message: Message, last: EntryID) {
-        guard !isAmnesiac, isFreeToHelp() else { return }
-        let isFree = message.term > term || vote == message.from || (vote == nil && leader == nil)
-        if isFree && isUpToDate(last) {
+    private mutating func handlePreVote(_ message: Message, last: EntryID) {
+        guard !hasLostItsLog, leaseAllowsVoting() else { return }
+        let canVote = message.term > term || vote == message.from || (vote == nil && leader == nil)
+        if canVote && isUpToDate(last) {
             outbox.append(Message(from: id, to: message.from, term: message.term, .preVoteResponse(granted: true)))
-            if case .preCandidate = role, yields(to: message.from, last) {
+            if case .preCandidate = role, defers(to: message.from, last: last) {
                 becomeFollower(term: term, leader: nil, keepsTimer: true)
             }
         } else {
             send(to: message.from, .preVoteResponse(granted: false))
-            if isFree, configuration.isVoter(message.from) { leadInstead() }
+            if canVote, configuration.isVoter(message.from) { campaignAtNextTick() }
         }
     }
 
     /// Makes a peer without a usable state campaign at the next tick, although such a peer normally lets others go
     /// first. It has entries that the candidate lacks, so the candidate cannot win. Once elected, this peer brings the
     /// others up to date and transfers leadership.
-    private mutating func leadInstead() {
+    private mutating func campaignAtNextTick() {
         guard isApplyingSuspended, leader == nil else { return }
         campaignsSkipped = Self.campaignsSkippedMax
-        electionElapsed = max(electionElapsed, electionTimeout + patience)
+        electionElapsed = max(electionElapsed, electionTimeout + extraTimeoutTicks)
     }
 
     /// Whether this pre-candidate lets `other` go first, which it does if it has the shorter log or, with equal logs,
     /// the greater ID. Otherwise two simultaneous pre-candidates would grant each other's pre-votes and then split the
     /// vote.
-    private func yields(to other: PeerID, _ last: EntryID) -> Bool {
+    private func defers(to other: PeerID, last: EntryID) -> Bool {
         configuration.isVoter(other) && (last != log.last || other < id)
     }
 
-    private mutating func answerVote(_ message: Message, last: EntryID) {
-        guard !isAmnesiac else { return }
-        let isFree = vote == message.from || (vote == nil && leader == nil)
-        guard isFree && isUpToDate(last) else { return send(to: message.from, .voteResponse(granted: false)) }
+    private mutating func handleVote(_ message: Message, last: EntryID) {
+        guard !hasLostItsLog else { return }
+        let canVote = vote == message.from || (vote == nil && leader == nil)
+        guard canVote && isUpToDate(last) else { return send(to: message.from, .voteResponse(granted: false)) }
         if vote != message.from { isHardStateDirty = true }
         vote = message.from
         electionElapsed = 0
-        hintDelay = hintDelay.map { max($0, settings.electionTicksMin) }
+        earlyCampaignDelay = earlyCampaignDelay.map { max($0, settings.electionTicksMin) }
         sendWhenSaved(to: message.from, .voteResponse(granted: true))
     }
 
-    private mutating func countPreVote(_ message: Message, granted: Bool) {
+    private mutating func handlePreVoteResponse(_ message: Message, granted: Bool) {
         guard case .preCandidate(var ballot) = role, !granted || message.term == term.next else { return }
         ballot.record(granted, from: message.from)
         role = .preCandidate(ballot)
@@ -71,7 +71,7 @@ extension RaftCore {
         }
     }
 
-    private mutating func countVote(_ message: Message, granted: Bool) {
+    private mutating func handleVoteResponse(_ message: Message, granted: Bool) {
         guard case .candidate(var ballot) = role else { return }
         ballot.record(granted, from: message.from)
         role = .candidate(ballot)
@@ -93,14 +93,14 @@ extension RaftCore {
 
     /// False for learners, witnesses, leaders, and peers whose log or disk cannot be trusted.
     var mayCampaign: Bool {
-        isVoter && !settings.isWitness && !isAmnesiac && installing == nil && !isSaveStalled && !isLeader
+        isVoter && !settings.isWitness && !hasLostItsLog && installingSnapshot == nil && !isSaveStalled && !isLeader
             && term.rawValue < counterMax
     }
 
     /// Asks for pre-votes.
     mutating func preCampaign() {
         resetElectionTimer()
-        guard mayCampaign, !letsOthersTry() else { return loseLeader() }
+        guard mayCampaign, !skipCampaignIfStateUnusable() else { return forgetLeader() }
         failReads()
         var ballot = Ballot()
         ballot.record(true, from: id)
@@ -113,7 +113,7 @@ extension RaftCore {
 
     /// Repeats the vote or pre-vote request to each voter that has not answered. Otherwise a single lost message could
     /// make the campaign fail.
-    mutating func askVotersAgain() {
+    mutating func resendVoteRequests() {
         switch role {
         case .preCandidate(let ballot):
             for peer in configuration.allVoters where peer != id && ballot.answers[peer] == nil {
@@ -131,17 +131,18 @@ extension RaftCore {
 
     /// Forgets the silent leader, on a peer that does not campaign itself. Otherwise leader stickiness would make the
     /// peer refuse other candidates.
-    private mutating func loseLeader() {
+    private mutating func forgetLeader() {
         if case .follower(let state) = role, state.leader != nil {
             becomeFollower(term: term, leader: nil, keepsTimer: true)
         }
     }
 
     private static var campaignsSkippedMax: Int { 3 }
+    private static var earlyCampaignsMax: Int { 8 }
 
     /// Returns true if this peer skips this election timeout. A peer whose state is wrong or not loaded yet skips a
     /// few, so that another peer leads if possible.
-    private mutating func letsOthersTry() -> Bool {
+    private mutating func skipCampaignIfStateUnusable() -> Bool {
         guard isApplyingSuspended, campaignsSkipped < Self.campaignsSkippedMax else { return false }
         campaignsSkipped += 1
         return true
@@ -152,8 +153,8 @@ extension RaftCore {
     mutating func campaign(isTransfer: Bool) {
         failReads()
         resetElectionTimer()
-        waitLonger()
-        hardTerm = term.next
+        backOffElectionTimeout()
+        currentTerm = term.next
         vote = id
         isHardStateDirty = true
         role = .candidate(Ballot(isTransfer: isTransfer))
@@ -165,25 +166,27 @@ extension RaftCore {
 
     /// Doubles the election timeout after repeated failed campaigns, up to 8 times its length. Slow disks may be the
     /// cause, because voters answer only after they have saved their vote.
-    private mutating func waitLonger() {
-        electionTimeout <<= min(3, max(0, fruitless - 2))
-        fruitless += 1
+    private mutating func backOffElectionTimeout() {
+        // The first three campaigns use the normal timeout.
+        let doublings = min(3, max(0, campaignsWithoutLeader - 2))
+        electionTimeout <<= doublings
+        campaignsWithoutLeader += 1
     }
 
     /// Becomes a follower, and adopts `newTerm` if it is later. With `keepsTimer` the election timer keeps running, so
     /// that a lost campaign does not postpone the next one.
     mutating func becomeFollower(term newTerm: Term, leader: PeerID?, keepsTimer: Bool = false) {
         if newTerm > term {
-            hardTerm = newTerm
+            currentTerm = newTerm
             vote = nil
             isHardStateDirty = true
         }
         failReads()
         role = .follower(FollowerState(leader: leader))
         if leader != nil {
-            fruitless = 0
+            campaignsWithoutLeader = 0
             campaignsSkipped = 0
-            forgetHint()
+            cancelEarlyCampaign()
         }
         if !keepsTimer { resetElectionTimer() }
     }
@@ -193,8 +196,8 @@ extension RaftCore {
         var answered: [PeerID: Bool] = [:]
         if case .candidate(let ballot) = role { answered = ballot.answers }
         failReads()
-        forgetHint()
-        fruitless = 0
+        cancelEarlyCampaign()
+        campaignsWithoutLeader = 0
         let next = log.last.index.next
         let progress = configuration.peers.filter { $0 != id }.map { peer in
             var progress = Progress(id: peer, next: next, isActive: true)
@@ -202,10 +205,10 @@ extension RaftCore {
             progress.silentTicks = answered[peer] == nil ? settings.electionTicksMin : 0
             return progress
         }
-        let tail = log.cost(after: commitIndex, through: log.last.index)
-        role = .leader(LeaderState(termStart: next, progress: progress, uncommittedBytes: tail))
-        engageWitness()
-        appendOwn(Entry(term: term, index: next, kind: .empty))
+        let uncommittedBytes = log.cost(after: commitIndex, through: log.last.index)
+        role = .leader(LeaderState(termStart: next, progress: progress, uncommittedBytes: uncommittedBytes))
+        updateWitnessEngagement()
+        appendAsLeader(Entry(term: term, index: next, kind: .empty))
     }
 
     mutating func resetElectionTimer() {
@@ -222,35 +225,35 @@ extension RaftCore {
         guard fault == nil else { return }
         if isLeader {
             peerUnreachable(peer)
-            return noteSilence(of: peer)
+            return markUnreachable(peer)
         }
-        guard leader == peer, settings.usesConnectionLossHint, promiseLeft == 0 else { return }
+        guard leader == peer, settings.usesConnectionLossHint, promiseUnitsLeft == 0 else { return }
         failReads()
         role = .follower(FollowerState())
-        hintAttempts = 0
-        scheduleHint(without: peer)
+        earlyCampaignAttempts = 0
+        scheduleEarlyCampaign(without: peer)
     }
 
     /// Schedules this peer's campaign by its rank among the remaining voters with data: the first campaigns now, the
     /// second after one tick, and so on.
-    private mutating func scheduleHint(without lost: PeerID) {
+    private mutating func scheduleEarlyCampaign(without lost: PeerID) {
         let others = configuration.dataVoters.filter { $0 != lost }
         guard let rank = others.firstIndex(of: id) else { return }
-        if rank == 0 { campaignByHint() } else { hintDelay = rank }
+        if rank == 0 { campaignEarly() } else { earlyCampaignDelay = rank }
     }
 
     /// Asks for pre-votes and schedules a retry, with a delay that differs from peer to peer. After eight attempts only
     /// the election timeout starts campaigns.
-    mutating func campaignByHint() {
+    mutating func campaignEarly() {
         let voters = configuration.allVoters
-        hintAttempts += 1
-        hintDelay = hintAttempts < 8 ? voters.count + (voters.firstIndex(of: id) ?? 0) : nil
+        earlyCampaignAttempts += 1
+        earlyCampaignDelay = earlyCampaignAttempts < Self.earlyCampaignsMax ? voters.count + (voters.firstIndex(of: id) ?? 0) : nil
         if case .candidate = role { return }
         preCampaign()
     }
 
-    mutating func forgetHint() {
-        hintDelay = nil
-        hintAttempts = 0
+    mutating func cancelEarlyCampaign() {
+        earlyCampaignDelay = nil
+        earlyCampaignAttempts = 0
     }
 }

@@ -2,22 +2,23 @@
 
 extension RaftCore {
     mutating func stepFollower(_ message: Message) {
-        guard follow(message.from) else { return }
+        guard acceptLeader(message.from) else { return }
         switch message.body {
-        case .append(let append): answerAppend(append, from: message.from)
+        case .append(let append): handleAppend(append, from: message.from)
         case .heartbeat(let commit, let round):
             learnCommit(commit)
-            send(to: message.from, .heartbeatResponse(round: isAmnesiac ? 0 : promise(round)))
-            if isAmnesiac && commit > log.last.index { admitLoss(commit, to: message.from) }
+            // Round 0 confirms no read and gives no lease promise.
+            send(to: message.from, .heartbeatResponse(round: hasLostItsLog ? 0 : givePromise(round)))
+            if hasLostItsLog && commit > log.last.index { reportLostEntries(commit, to: message.from) }
         case .commit(let commit): learnCommit(commit)
-        case .installSnapshot(let metadata): answerSnapshot(metadata, from: message.from)
+        case .installSnapshot(let metadata): handleSnapshot(metadata, from: message.from)
         default: break
         }
     }
 
     /// Accepts `leader` as the leader of this term and restarts the election timer. Returns false if this peer leads
     /// itself or already follows another peer in this term.
-    private mutating func follow(_ leader: PeerID) -> Bool {
+    private mutating func acceptLeader(_ leader: PeerID) -> Bool {
         switch role {
         case .leader: return false
         case .preCandidate, .candidate: becomeFollower(term: term, leader: leader)
@@ -26,7 +27,7 @@ extension RaftCore {
             guard self.leader == leader else { return false }
         }
         electionElapsed = 0
-        forgetHint()
+        cancelEarlyCampaign()
         return true
     }
 
@@ -34,32 +35,32 @@ extension RaftCore {
     /// peer acknowledged in this term. So if the log is shorter, the disk holds an old copy, and the log counts as
     /// damaged until the lost entries are fetched again.
     private mutating func learnCommit(_ index: LogIndex) {
-        guard voteMark == nil else { return }
-        guard index <= log.last.index else { return voteMark = index }
+        guard lostThroughIndex == nil else { return }
+        guard index <= log.last.index else { return lostThroughIndex = index }
         // A peer that started with an empty disk may have acknowledged other entries at this index before it lost its
         // disk.
-        guard !isNewborn || log.term(at: index) == term else { return }
+        guard !mayHaveLostItsDisk || log.term(at: index) == term else { return }
         raiseCommit(to: index)
-        guard isNewborn else { return }
-        recallAmnesia()
-        if !isNewborn, let leader { acknowledge(commitIndex, to: leader) }
+        guard mayHaveLostItsDisk else { return }
+        endRecoveryIfCaughtUp()
+        if !mayHaveLostItsDisk, let leader { acknowledge(commitIndex, to: leader) }
     }
 
-    private mutating func answerAppend(_ append: Message.Append, from leader: PeerID) {
+    private mutating func handleAppend(_ append: Message.Append, from leader: PeerID) {
         guard settings.isWitness || !append.entries.contains(where: { $0.kind == .stripped }) else {
             return fault = "a command without its bytes came from \(leader): it takes this peer for a witness"
         }
         guard append.previous.index >= commitIndex else { return acknowledge(commitIndex, to: leader) }
-        guard log.holds(append.previous) else { return reject(append.previous, to: leader) }
-        guard put(append.entries), fault == nil else { return }
+        guard log.contains(append.previous) else { return reject(append.previous, to: leader) }
+        guard appendOrReplace(append.entries), fault == nil else { return }
         let last = append.previous.index + UInt64(append.entries.count)
         raiseCommit(to: min(append.commit, last))
         acknowledge(last, to: leader)
     }
 
     /// Appends new entries and replaces conflicting ones. Returns false if that would undo a committed entry.
-    private mutating func put(_ entries: [Entry]) -> Bool {
-        guard let first = entries.firstIndex(where: { !log.holds(EntryID(index: $0.index, term: $0.term)) }) else {
+    private mutating func appendOrReplace(_ entries: [Entry]) -> Bool {
+        guard let first = entries.firstIndex(where: { !log.contains(EntryID(index: $0.index, term: $0.term)) }) else {
             return true
         }
         let index = entries[first].index
@@ -73,41 +74,41 @@ extension RaftCore {
     }
 
     private mutating func acknowledge(_ index: LogIndex, to leader: PeerID) {
-        sendWhenSaved(to: leader, .appendResponse(.init(index: index, isAmnesiac: isAmnesiac)))
+        sendWhenSaved(to: leader, .appendResponse(.init(index: index, hasLostItsLog: hasLostItsLog)))
     }
 
     /// Tells the leader that this peer has lost entries which it had acknowledged.
-    private mutating func admitLoss(_ index: LogIndex, to leader: PeerID) {
-        send(to: leader, .appendResponse(.init(index: index, rejection: log.last, isAmnesiac: true)))
+    private mutating func reportLostEntries(_ index: LogIndex, to leader: PeerID) {
+        send(to: leader, .appendResponse(.init(index: index, rejection: log.last, hasLostItsLog: true)))
     }
 
     /// Rejects an append. The response includes a hint: the last entry of this log that may still match the leader's.
     private mutating func reject(_ previous: EntryID, to leader: PeerID) {
-        let hint = agreement(notAfter: min(previous.index, log.last.index), term: previous.term)
-        send(to: leader, .appendResponse(.init(index: previous.index, rejection: hint, isAmnesiac: isAmnesiac)))
+        let hint = lastPossibleMatch(notAfter: min(previous.index, log.last.index), term: previous.term)
+        send(to: leader, .appendResponse(.init(index: previous.index, rejection: hint, hasLostItsLog: hasLostItsLog)))
     }
 
     /// The last entry at or before `index` whose term is at most `term`.
-    private func agreement(notAfter index: LogIndex, term: Term) -> EntryID {
+    private func lastPossibleMatch(notAfter index: LogIndex, term: Term) -> EntryID {
         var index = index
-        while index > log.base.index, let here = log.term(at: index), here > term { index = index.previous }
+        while index > log.base.index, let entryTerm = log.term(at: index), entryTerm > term { index = index.previous }
         index = max(index, log.base.index)
         return EntryID(index: index, term: log.term(at: index) ?? log.base.term)
     }
 
-    private mutating func answerSnapshot(_ metadata: SnapshotMetadata, from leader: PeerID) {
+    private mutating func handleSnapshot(_ metadata: SnapshotMetadata, from leader: PeerID) {
         guard metadata.index > commitIndex else { return acknowledge(commitIndex, to: leader) }
-        if log.holds(metadata.id) && !isAmnesiac {
+        if log.contains(metadata.id) && !hasLostItsLog {
             raiseCommit(to: metadata.index)
             return acknowledge(metadata.index, to: leader)
         }
         log.reset(to: metadata.id)
-        for position in saves.indices { saves[position].through = nil }
+        for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]
-        guard knowsItsRole() else { return }
-        installing = metadata
+        guard verifyWitnessRole() else { return }
+        installingSnapshot = metadata
         commitIndex = metadata.index
-        recallAmnesia()
+        endRecoveryIfCaughtUp()
         acknowledge(metadata.index, to: leader)
     }
 }
@@ -116,14 +117,14 @@ extension RaftCore {
     mutating func raiseCommit(to index: LogIndex) {
         guard index > commitIndex else { return }
         commitIndex = index
-        recallAmnesia()
+        endRecoveryIfCaughtUp()
     }
 
-    /// Lets this peer vote again once it has caught up after losing entries or its disk (see `isAmnesiac`).
-    mutating func recallAmnesia() {
-        if let mark = voteMark, commitIndex >= mark { voteMark = nil }
+    /// Lets this peer vote again once it has caught up after losing entries or its disk (see `hasLostItsLog`).
+    mutating func endRecoveryIfCaughtUp() {
+        if let lostIndex = lostThroughIndex, commitIndex >= lostIndex { lostThroughIndex = nil }
         // The leader committed an entry of its own term without counting this peer, so the log up to there includes
         // every entry that this peer helped to commit before it lost its disk.
-        if isNewborn, commitIndex > .zero, log.term(at: commitIndex) == term { isNewborn = false }
+        if mayHaveLostItsDisk, commitIndex > .zero, log.term(at: commitIndex) == term { mayHaveLostItsDisk = false }
     }
 }

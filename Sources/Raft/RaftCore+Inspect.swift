@@ -12,10 +12,10 @@ extension RaftCore {
 
     /// The ticks until the next timeout if no input comes before; 1 during an election or a transfer. The shell may
     /// deliver these ticks late, all at once.
-    package var restTicks: Int {
-        guard fault == nil, hintDelay == nil else { return 1 }
+    package var ticksUntilNextTimeout: Int {
+        guard fault == nil, earlyCampaignDelay == nil else { return 1 }
         switch role {
-        case .follower(let state): return state.leader == nil ? 1 : max(1, electionTimeout + patience - electionElapsed)
+        case .follower(let state): return state.leader == nil ? 1 : max(1, electionTimeout + extraTimeoutTicks - electionElapsed)
         case .leader(let state):
             return state.transfer == nil ? max(1, settings.heartbeatTicks - state.heartbeatElapsed) : 1
         case .preCandidate, .candidate: return 1
@@ -23,7 +23,7 @@ extension RaftCore {
     }
 
     /// The remaining time, in clock units, of this peer's lease promise not to campaign or vote.
-    package var boundUnits: Int64 { promiseLeft }
+    package var remainingPromiseUnits: Int64 { promiseUnitsLeft }
 
     /// The state that must be durable.
     package var hardState: HardState { HardState(term: term, vote: vote, commit: commitIndex) }
@@ -62,9 +62,9 @@ extension RaftCore {
     /// A description of the first local invariant that is broken; nil if all hold.
     package var brokenInvariant: String? {
         if let fault { return fault }
-        let order = [("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)]
-        for (low, high) in zip(order, order.dropFirst()) where low.1 > high.1 && installing == nil {
-            return "\(low.0) \(low.1) > \(high.0) \(high.1)"
+        let order: [(name: String, index: LogIndex)] = [("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)]
+        for (low, high) in zip(order, order.dropFirst()) where low.index > high.index && installingSnapshot == nil {
+            return "\(low.name) \(low.index) > \(high.name) \(high.index)"
         }
         if appliedIndex > commitIndex { return "applied \(appliedIndex) > committed \(commitIndex)" }
         if commitIndex > log.last.index { return "committed \(commitIndex) > last \(log.last.index)" }

@@ -1,103 +1,104 @@
 // The leader's side of replication: append, send, count answers, commit (Raft §5.3, §5.4). Sending happens once per
-// `takeReady`, so that everything queued since the last one goes out as one batch.
+// `takeReady`, so that everything queued since the last one goes out as one batch. A `position` is a
+// follower's index in `leaderState.progress`.
 
 extension RaftCore {
     /// Appends all of the commands, or throws and appends none. A command has been committed when its entry appears in
     /// `Ready.committed` with the returned index and term.
     package mutating func propose(_ proposals: [Proposal]) throws(ProposeRefusal) -> Appended {
         guard isLeader, fault == nil else { throw .notLeader(leader) }
-        guard leading.transfer == nil else { throw .transferring }
+        guard leaderState.transfer == nil else { throw .transferring }
         var cost = 0
         for proposal in proposals {
             guard proposal.data.count <= settings.entryBytesMax else { throw .tooLarge(bytes: proposal.data.count) }
             cost += proposal.data.count + Entry.overheadBytes
         }
-        let uncommitted = leading.uncommittedBytes
+        let uncommitted = leaderState.uncommittedBytes
         guard uncommitted == 0 || uncommitted + cost <= settings.uncommittedBytesMax else { throw .overloaded }
         let first = log.last.index.next
         for proposal in proposals {
-            appendOwn(Entry(term: term, index: log.last.index.next, data: proposal.data, fence: proposal.fence))
+            appendAsLeader(Entry(term: term, index: log.last.index.next, data: proposal.data, fence: proposal.fence))
         }
         return Appended(term: term, first: first, last: log.last.index)
     }
 
     /// Appends an entry that this leader created.
-    mutating func appendOwn(_ entry: Entry) {
-        leading.uncommittedBytes += entry.cost
+    mutating func appendAsLeader(_ entry: Entry) {
+        leaderState.uncommittedBytes += entry.cost
         appendToLog(entry)
     }
 
     mutating func stepLeader(_ message: Message) {
         guard isLeader else { return }
         if case .readIndex(let context) = message.body { return beginRead(.peer(message.from, context: context)) }
-        guard let position = leading.position(of: message.from) else { return }
-        leading.progress[position].isActive = true
-        leading.progress[position].silentTicks = 0
-        let elapsed = leading.elapsed
-        leading.progress[position].heardAt = elapsed
+        guard let position = leaderState.position(of: message.from) else { return }
+        leaderState.progress[position].isActive = true
+        leaderState.progress[position].silentTicks = 0
+        let elapsed = leaderState.elapsed
+        leaderState.progress[position].lastHeardAt = elapsed
         switch message.body {
-        case .appendResponse(let response): countAppend(response, at: position)
-        case .heartbeatResponse(let round): countHeartbeat(round: round, at: position)
+        case .appendResponse(let response): handleAppendResponse(response, at: position)
+        case .heartbeatResponse(let round): handleHeartbeatResponse(round: round, at: position)
         default: break
         }
     }
 
-    private mutating func countAppend(_ response: Message.AppendResponse, at position: Int) {
-        leading.progress[position].isAmnesiac = response.isAmnesiac
+    private mutating func handleAppendResponse(_ response: Message.AppendResponse, at position: Int) {
+        leaderState.progress[position].hasLostItsLog = response.hasLostItsLog
         if let hint = response.rejection {
-            let agreed = agreement(with: hint)
-            leading.progress[position].reject(
-                response.index, hint: agreed, isAmnesiac: response.isAmnesiac, committed: commitIndex)
+            let possibleMatch = lastPossibleMatch(with: hint)
+            leaderState.progress[position].reject(
+                response.index, hint: possibleMatch, hasLostItsLog: response.hasLostItsLog, committed: commitIndex)
             return
         }
         guard response.index <= log.last.index else { return }
-        leading.progress[position].accept(response.index, base: log.base.index)
-        commitByCounting()
-        finishTransfer()
+        leaderState.progress[position].accept(response.index, base: log.base.index)
+        advanceCommitIndex()
+        continueTransfer()
     }
 
     /// Returns the last index at which a follower's log may match the leader's, given the hint in its rejection. The
     /// result is below `log.base` if the follower needs a snapshot.
-    private func agreement(with hint: EntryID) -> LogIndex {
+    private func lastPossibleMatch(with hint: EntryID) -> LogIndex {
         var index = min(hint.index, log.last.index)
-        while index >= log.base.index, index > .zero, let here = log.term(at: index), here > hint.term {
+        while index >= log.base.index, index > .zero, let entryTerm = log.term(at: index), entryTerm > hint.term {
             index = index.previous
         }
         return index
     }
 
-    private mutating func countHeartbeat(round answer: UInt64, at position: Int) {
-        let last = log.last.index, round = ReadRound.number(answer)
-        if round <= leading.reads.round {
-            leading.progress[position].round = max(leading.progress[position].round, round)
-            countPromise(answer, at: position)
+    private mutating func handleHeartbeatResponse(round response: UInt64, at position: Int) {
+        let last = log.last.index, round = ReadRound.number(response)
+        if round <= leaderState.reads.round {
+            leaderState.progress[position].round = max(leaderState.progress[position].round, round)
+            recordPromise(response, at: position)
         }
         confirmReads()
-        guard isLeader, mayAsk(at: position) else { return }
-        switch leading.progress[position].state {
-        case .probe: leading.progress[position].state = .probe(isSent: false)
+        guard isLeader, mayProbeAgain(at: position) else { return }
+        switch leaderState.progress[position].state {
+        case .probe: leaderState.progress[position].state = .probe(isSent: false)
         // A peer with a damaged log ignores the commit index in heartbeats. It needs an append, which also identifies
         // an entry.
-        case .replicate where leading.progress[position].match < last || leading.progress[position].isAmnesiac:
-            askAgain(at: position)
+        case .replicate where leaderState.progress[position].match < last || leaderState.progress[position].hasLostItsLog:
+            sendEmptyAppend(at: position)
         case .replicate, .snapshot: return
         }
-        leading.progress[position].askedTick = ticks
+        leaderState.progress[position].lastProbeTick = ticks
     }
 
     /// Whether the leader may probe this follower again. That is allowed about once per heartbeat interval, because
     /// read rounds cause many more heartbeat responses.
-    private func mayAsk(at position: Int) -> Bool {
-        guard let asked = leading.progress[position].askedTick else { return true }
-        return ticks &- asked + 1 >= UInt64(settings.heartbeatTicks)
+    private func mayProbeAgain(at position: Int) -> Bool {
+        guard let lastProbe = leaderState.progress[position].lastProbeTick else { return true }
+        return ticks &- lastProbe + 1 >= UInt64(settings.heartbeatTicks)
     }
 
     /// Sends an empty append to find out whether entries were lost, after they went unanswered for a heartbeat
     /// interval.
-    private mutating func askAgain(at position: Int) {
-        let progress = leading.progress[position]
+    private mutating func sendEmptyAppend(at position: Int) {
+        let progress = leaderState.progress[position]
         guard let term = log.term(at: progress.next.previous) else {
-            return leading.progress[position].probe(from: progress.match.next)
+            return leaderState.progress[position].probe(from: progress.match.next)
         }
         let previous = EntryID(index: progress.next.previous, term: term)
         send(to: progress.id, .append(.init(previous: previous, entries: [], commit: commitIndex)))
@@ -107,37 +108,37 @@ extension RaftCore {
 extension RaftCore {
     /// Commits the entries that a quorum holds. Only entries of this term are committed by counting; older ones are
     /// committed with them (Raft §5.4.2, figure 8).
-    mutating func commitByCounting() {
+    mutating func advanceCommitIndex() {
         guard isLeader else { return }
-        let reached = reachedIndex(witness: leading.isWitnessEngaged ? nil : .zero)
+        let reached = quorumIndex(witness: leaderState.isWitnessEngaged ? nil : .zero)
         guard let index = reached, index > commitIndex else { return }
         guard log.term(at: index) == term else { return }
-        leading.uncommittedBytes = max(0, leading.uncommittedBytes - log.cost(after: commitIndex, through: index))
+        leaderState.uncommittedBytes = max(0, leaderState.uncommittedBytes - log.cost(after: commitIndex, through: index))
         raiseCommit(to: index)
-        beginEarlyReads()
+        beginDeferredReads()
         advanceConfiguration()
     }
 
     /// The index up to which a quorum holds the log. `witness`, if given, replaces the index that the witness
     /// acknowledged.
-    func reachedIndex(witness: LogIndex?) -> LogIndex? {
-        let (state, members) = (leading, configuration)
-        return members.reached { peer in
+    func quorumIndex(witness: LogIndex?) -> LogIndex? {
+        let (state, members) = (leaderState, configuration)
+        return members.quorumValue { peer in
             if peer == id { return log.durable }
             if let witness, peer == members.witness { return witness }
-            return state.position(of: peer).map { state.progress[$0].counted } ?? .zero
+            return state.position(of: peer).map { state.progress[$0].matchForQuorum } ?? .zero
         }
     }
 
     /// Sends every follower the entries that it lacks, within its limits, or else a new commit index.
     mutating func replicate() {
-        for position in leading.progress.indices {
+        for position in leaderState.progress.indices {
             if sendEntries(at: position) { continue }
-            let progress = leading.progress[position]
-            let news = min(commitIndex, progress.match)
-            guard progress.isReplicating, news > progress.commitSent else { continue }
-            leading.progress[position].commitSent = news
-            send(to: progress.id, .commit(news))
+            let progress = leaderState.progress[position]
+            let commitToSend = min(commitIndex, progress.match)
+            guard progress.isReplicating, commitToSend > progress.commitSent else { continue }
+            leaderState.progress[position].commitSent = commitToSend
+            send(to: progress.id, .commit(commitToSend))
         }
     }
 
@@ -149,7 +150,7 @@ extension RaftCore {
     }
 
     private mutating func sendAppend(at position: Int) -> Bool {
-        let progress = leading.progress[position]
+        let progress = leaderState.progress[position]
         let limit = sendLimit(progress)
         switch progress.state {
         case .snapshot, .probe(isSent: true): return false
@@ -162,40 +163,40 @@ extension RaftCore {
             from: progress.next, through: limit, countMax: settings.appendEntriesMax, bytesMax: settings.appendBytesMax)
         if progress.isWitness { entries = entries.map(\.stripped) }
         let previous = EntryID(index: progress.next.previous, term: term)
-        noteSent(entries, at: position)
+        recordSent(entries, at: position)
         send(to: progress.id, .append(.init(previous: previous, entries: entries, commit: commitIndex)))
         return true
     }
 
-    private mutating func noteSent(_ entries: [Entry], at position: Int) {
-        let last = entries.last?.index ?? leading.progress[position].next.previous
-        leading.progress[position].commitSent = max(leading.progress[position].commitSent, min(commitIndex, last))
-        switch leading.progress[position].state {
+    private mutating func recordSent(_ entries: [Entry], at position: Int) {
+        let last = entries.last?.index ?? leaderState.progress[position].next.previous
+        leaderState.progress[position].commitSent = max(leaderState.progress[position].commitSent, min(commitIndex, last))
+        switch leaderState.progress[position].state {
         case .replicate(var inflights):
             // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
-            leading.progress[position].state = .probe(isSent: true)
+            leaderState.progress[position].state = .probe(isSent: true)
             inflights.add(last: last, bytes: entries.reduce(0) { $0 + $1.cost })
-            leading.progress[position].state = .replicate(inflights)
-            leading.progress[position].next = last.next
-        case .probe: leading.progress[position].state = .probe(isSent: true)
+            leaderState.progress[position].state = .replicate(inflights)
+            leaderState.progress[position].next = last.next
+        case .probe: leaderState.progress[position].state = .probe(isSent: true)
         case .snapshot: break
         }
     }
 
     /// Asks the shell to stream a snapshot, once the follower is known to be reachable.
     private mutating func sendSnapshot(at position: Int) -> Bool {
-        guard leading.progress[position].isActive, !leading.isLeaving(leading.progress[position].id) else {
+        guard leaderState.progress[position].isActive, !leaderState.isLeaving(leaderState.progress[position].id) else {
             return false
         }
-        leading.progress[position].state = .snapshot(pending: snapshot.index)
-        send(to: leading.progress[position].id, .installSnapshot(snapshot))
+        leaderState.progress[position].state = .snapshot(pending: snapshot.index)
+        send(to: leaderState.progress[position].id, .installSnapshot(snapshot))
         return true
     }
 
     mutating func broadcastHeartbeat() {
-        leading.heartbeatElapsed = 0
-        let round = askForPromises()
-        for progress in leading.progress {
+        leaderState.heartbeatElapsed = 0
+        let round = nextHeartbeatRound()
+        for progress in leaderState.progress {
             let commit = min(commitIndex, progress.match)
             send(to: progress.id, .heartbeat(commit: commit, round: round))
         }
@@ -207,20 +208,20 @@ extension RaftCore {
 extension RaftCore {
     /// Reports that the transport dropped messages to this peer. The leader goes back to probing it.
     package mutating func peerUnreachable(_ peer: PeerID) {
-        guard isLeader, let position = leading.position(of: peer), leading.progress[position].isReplicating else {
+        guard isLeader, let position = leaderState.position(of: peer), leaderState.progress[position].isReplicating else {
             return
         }
-        let match = leading.progress[position].match
-        leading.progress[position].probe(from: match.next)
+        let match = leaderState.progress[position].match
+        leaderState.progress[position].probe(from: match.next)
     }
 
     /// Reports that the shell has streamed a snapshot up to `index`, or has given up (nil). The shell must call it for
     /// every `.installSnapshot` message.
     package mutating func snapshotSent(to peer: PeerID, through index: LogIndex?) {
-        guard isLeader, let position = leading.position(of: peer) else { return }
-        guard case .snapshot(let pending) = leading.progress[position].state else { return }
-        let match = leading.progress[position].match
+        guard isLeader, let position = leaderState.position(of: peer) else { return }
+        guard case .snapshot(let pending) = leaderState.progress[position].state else { return }
+        let match = leaderState.progress[position].match
         // The snapshot may be newer than the requested one, and the log may meanwhile begin between the two.
-        leading.progress[position].probe(from: index.map { max($0, pending).next } ?? match.next, isSent: true)
+        leaderState.progress[position].probe(from: index.map { max($0, pending).next } ?? match.next, isSent: true)
     }
 }

@@ -15,19 +15,19 @@
 /// to give the promise. A peer without lease support echoes the value, and so gives no promise.
 package enum ReadRound {
     private static let numberBits: UInt64 = 46
-    private static let given: UInt64 = 1 << 63
+    private static let promiseBit: UInt64 = 1 << 63
     static let lengthMax = 0xffff
-    package static func number(_ round: UInt64) -> UInt64 { round & (1 << numberBits - 1) }
-    package static func length(_ round: UInt64) -> Int64 { Int64(round >> numberBits & UInt64(lengthMax)) }
-    package static func isPromise(_ round: UInt64) -> Bool { round & given != 0 }
-    package static func giving(_ round: UInt64) -> UInt64 { round | given }
-    package static func asking(_ number: UInt64, length: Int64) -> UInt64 {
-        number | UInt64(max(0, length)) << numberBits
+    package static func number(_ round: UInt64) -> UInt64 { round & ((1 << numberBits) - 1) }
+    package static func length(_ round: UInt64) -> Int64 { Int64((round >> numberBits) & UInt64(lengthMax)) }
+    package static func isPromise(_ round: UInt64) -> Bool { round & promiseBit != 0 }
+    package static func grantingPromise(_ round: UInt64) -> UInt64 { round | promiseBit }
+    package static func requestingPromise(_ number: UInt64, length: Int64) -> UInt64 {
+        number | (UInt64(max(0, length)) << numberBits)
     }
 }
 
 /// Counters of lease events, for status reports and the simulator.
-package struct LeaseFigures: Hashable, Sendable {
+package struct LeaseCounters: Hashable, Sendable {
     /// The reads that were answered without a round of heartbeats.
     package var reads: UInt64 = 0
     /// Leases that still held when the leader asked a peer to campaign.
@@ -51,7 +51,7 @@ extension RaftSettings {
 
     /// Whether the lease settings are consistent: heartbeats must renew a lease before it ends, and the connection-loss
     /// hint, which would break promises, must be off.
-    var hasSaneLease: Bool {
+    var hasValidLeaseSettings: Bool {
         guard leaseReads else { return true }
         return !usesConnectionLossHint && (1...1000).contains(tickUnits)
             && (1...ReadRound.lengthMax / tickUnits).contains(electionTicksMin)
@@ -64,22 +64,22 @@ extension RaftCore {
     /// Reports the shell's clock, which has `tickUnits` units per tick and keeps running while the process is stopped
     /// or the machine sleeps. Call it before each `step` and after `readIndex`: a lease serves only the reads that
     /// arrived before the last report.
-    package mutating func tell(clock now: Int64) {
-        guard settings.leaseReads || promiseLeft > 0 else { return }
-        if isLeader { leading.reads.told = leading.reads.pending.count }
+    package mutating func update(clock now: Int64) {
+        guard settings.leaseReads || promiseUnitsLeft > 0 else { return }
+        if isLeader { leaderState.reads.countAtLastClockReport = leaderState.reads.pending.count }
         guard let last = clock, now != last else { return clock = now }
         clock = now
         guard now > last else { return forgetPromises() }
-        let (passed, isTooMuch) = now.subtractingReportingOverflow(last)
-        promiseLeft -= min(promiseLeft, settings.marginUnits, isTooMuch ? .max : passed)
+        let (passed, didOverflow) = now.subtractingReportingOverflow(last)
+        promiseUnitsLeft -= min(promiseUnitsLeft, settings.marginUnits, didOverflow ? .max : passed)
     }
 
     /// Discards the followers' promises after the clock went backwards, because their end times are no longer known.
     private mutating func forgetPromises() {
         guard isLeader else { return }
-        leaseFigures.endedByClock += 1
-        leading.reads.begun = []
-        for position in leading.progress.indices { leading.progress[position].promisedUntil = .min }
+        leaseCounters.endedByClock += 1
+        leaderState.reads.roundStarts = []
+        for position in leaderState.progress.indices { leaderState.progress[position].promisedUntil = .min }
     }
 
     /// The time on the leader's clock before which no other peer can be elected; nil if this peer cannot have a lease.
@@ -88,7 +88,7 @@ extension RaftCore {
         guard settings.leaseReads, case .leader(let state) = role, !state.hasAskedToCampaign,
             commitIndex >= state.termStart
         else { return nil }
-        return configuration.reached { peer in
+        return configuration.quorumValue { peer in
             peer == id ? .max : state.position(of: peer).map { state.progress[$0].promisedUntil } ?? .min
         }
     }
@@ -100,54 +100,55 @@ extension RaftCore {
     }
 
     /// Whether this peer may vote, because no lease promise binds it. If one does, the refusal is counted.
-    mutating func isFreeToHelp() -> Bool {
-        if promiseLeft > 0 { leaseFigures.refusals += 1 }
-        return promiseLeft == 0
+    mutating func leaseAllowsVoting() -> Bool {
+        if promiseUnitsLeft > 0 { leaseCounters.refusals += 1 }
+        return promiseUnitsLeft == 0
     }
 
     /// Gives the requested promise if possible, and returns the `round` for the heartbeat response. A promise longer
     /// than `promiseUnits` is refused, because a restarted peer waits only that long.
-    mutating func promise(_ round: UInt64) -> UInt64 {
+    mutating func givePromise(_ round: UInt64) -> UInt64 {
         let length = ReadRound.length(round)
         guard settings.leaseReads, clock != nil, length > 0, length <= settings.promiseUnits else {
-            return round & ~ReadRound.giving(0)
+            return round & ~ReadRound.grantingPromise(0)
         }
-        promiseLeft = max(promiseLeft, length + 1)
-        return ReadRound.giving(round)
+        promiseUnitsLeft = max(promiseUnitsLeft, length + 1)
+        return ReadRound.grantingPromise(round)
     }
 
     /// Returns the `round` for the next heartbeat. With leases each heartbeat gets a new number and asks for a promise,
     /// so it also serves as a read round.
-    mutating func askForPromises() -> UInt64 {
-        guard settings.leaseReads else { return leading.reads.round }
-        leading.reads.round += 1
-        leading.reads.wantsRound = false
-        let round = leading.reads.round
-        guard let clock, !leading.hasAskedToCampaign else { return round }
+    mutating func nextHeartbeatRound() -> UInt64 {
+        guard settings.leaseReads else { return leaderState.reads.round }
+        leaderState.reads.round += 1
+        leaderState.reads.needsNewRound = false
+        let round = leaderState.reads.round
+        guard let clock, !leaderState.hasAskedToCampaign else { return round }
         let oldest = clock &- settings.leaseUnits
-        leading.reads.begun.removeAll { $0.clock <= oldest }
-        if leading.reads.begun.count >= LeaderReads.begunMax { leading.reads.begun.removeFirst() }
-        leading.reads.begun.append((round, clock))
-        return ReadRound.asking(round, length: settings.promiseUnits)
+        leaderState.reads.roundStarts.removeAll { $0.clock <= oldest }
+        if leaderState.reads.roundStarts.count >= LeaderReads.roundStartsMax { leaderState.reads.roundStarts.removeFirst() }
+        leaderState.reads.roundStarts.append((round, clock))
+        return ReadRound.requestingPromise(round, length: settings.promiseUnits)
     }
 
-    mutating func countPromise(_ answer: UInt64, at position: Int) {
-        let round = ReadRound.number(answer)
-        guard settings.leaseReads, ReadRound.isPromise(answer), ReadRound.length(answer) == settings.promiseUnits,
-            let asked = leading.reads.begun.first(where: { $0.round == round })?.clock
+    /// On the leader: extends the promise of the follower at `position`, if its heartbeat response gave one.
+    mutating func recordPromise(_ response: UInt64, at position: Int) {
+        let round = ReadRound.number(response)
+        guard settings.leaseReads, ReadRound.isPromise(response), ReadRound.length(response) == settings.promiseUnits,
+            let roundStart = leaderState.reads.roundStarts.first(where: { $0.round == round })?.clock
         else { return }
-        let until = asked &+ settings.leaseUnits
-        leading.progress[position].promisedUntil = max(leading.progress[position].promisedUntil, until)
+        let until = roundStart &+ settings.leaseUnits
+        leaderState.progress[position].promisedUntil = max(leaderState.progress[position].promisedUntil, until)
     }
 
     /// Answers the reads that arrived before the last clock report, if the lease holds.
-    mutating func serveByLease() {
-        guard settings.leaseReads, leading.reads.told > 0, hasLease else { return }
-        let served = Array(leading.reads.pending.prefix(leading.reads.told))
-        leading.reads.pending.removeFirst(served.count)
-        leading.reads.told = 0
-        leading.reads.wantsRound = leading.reads.pending.contains { $0.round > leading.reads.round }
-        leaseFigures.reads += UInt64(served.count)
+    mutating func serveLeaseReads() {
+        guard settings.leaseReads, leaderState.reads.countAtLastClockReport > 0, hasLease else { return }
+        let served = Array(leaderState.reads.pending.prefix(leaderState.reads.countAtLastClockReport))
+        leaderState.reads.pending.removeFirst(served.count)
+        leaderState.reads.countAtLastClockReport = 0
+        leaderState.reads.needsNewRound = leaderState.reads.pending.contains { $0.round > leaderState.reads.round }
+        leaseCounters.reads += UInt64(served.count)
         for read in served { answer(read.origin, index: read.index) }
     }
 }

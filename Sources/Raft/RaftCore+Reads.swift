@@ -7,13 +7,13 @@
 // began. If follower and leader form a quorum, as with three voters, the leader answers without a round.
 
 /// The bit layout of the context in a ReadIndex request: a number, and a top bit with which the sender confirms
-/// ("vouches") that it has seen no later term. A peer that may have lost its term and vote leaves the bit clear.
+/// that it has seen no later term. A peer that may have lost its term and vote leaves the bit clear.
 /// Leaders of earlier releases echo the context unchanged.
 enum ReadContext {
-    private static let vouching: UInt64 = 1 << 63
-    static func make(_ number: UInt64, vouches: Bool) -> UInt64 { vouches ? number | vouching : number }
-    static func number(_ context: UInt64) -> UInt64 { context & ~vouching }
-    static func vouches(_ context: UInt64) -> Bool { context & vouching != 0 }
+    private static let termConfirmedBit: UInt64 = 1 << 63
+    static func make(_ number: UInt64, confirmsTerm: Bool) -> UInt64 { confirmsTerm ? number | termConfirmedBit : number }
+    static func number(_ context: UInt64) -> UInt64 { context & ~termConfirmedBit }
+    static func confirmsTerm(_ context: UInt64) -> Bool { context & termConfirmedBit != 0 }
 }
 
 extension RaftCore {
@@ -22,63 +22,63 @@ extension RaftCore {
     package mutating func readIndex(_ read: ReadID) throws(ReadRefusal) {
         guard leader != nil, fault == nil else { throw .noLeader }
         if isLeader {
-            guard leading.reads.count < settings.readsMax else { throw .overloaded }
+            guard leaderState.reads.count < settings.readsMax else { throw .overloaded }
             beginRead(.local(read))
         } else {
-            guard forwarded.count < settings.readsMax else { throw .overloaded }
-            forwarded.waiting.append(read)
+            guard forwardedReads.count < settings.readsMax else { throw .overloaded }
+            forwardedReads.waiting.append(read)
         }
     }
 
     mutating func beginRead(_ origin: LeaderReads.Origin) {
-        guard leading.reads.count < settings.readsMax else { return }
-        guard commitIndex >= leading.termStart else { return leading.reads.early.append(origin) }
-        if confirmsItself(origin) { return answer(origin, index: commitIndex) }
-        let round = leading.reads.round + 1
-        leading.reads.pending.append(.init(origin: origin, index: commitIndex, round: round))
-        leading.reads.wantsRound = true
+        guard leaderState.reads.count < settings.readsMax else { return }
+        guard commitIndex >= leaderState.termStart else { return leaderState.reads.beforeFirstCommit.append(origin) }
+        if isConfirmedBySender(origin) { return answer(origin, index: commitIndex) }
+        let round = leaderState.reads.round + 1
+        leaderState.reads.pending.append(.init(origin: origin, index: commitIndex, round: round))
+        leaderState.reads.needsNewRound = true
     }
 
     /// Whether a follower's read needs no round of heartbeats, because that follower and the leader form a quorum.
     /// Always false with lease reads, so that the lease counters include every read.
-    private func confirmsItself(_ origin: LeaderReads.Origin) -> Bool {
-        guard case .peer(let sender, let context) = origin, ReadContext.vouches(context), !settings.leaseReads else {
+    private func isConfirmedBySender(_ origin: LeaderReads.Origin) -> Bool {
+        guard case .peer(let sender, let context) = origin, ReadContext.confirmsTerm(context), !settings.leaseReads else {
             return false
         }
         return configuration.outcome { $0 == id || $0 == sender } == .won
     }
 
     /// Starts the reads that were waiting for the leader's first commit in its term.
-    mutating func beginEarlyReads() {
-        guard commitIndex >= leading.termStart, !leading.reads.early.isEmpty else { return }
-        let early = leading.reads.early
-        leading.reads.early = []
-        for origin in early { beginRead(origin) }
+    mutating func beginDeferredReads() {
+        guard commitIndex >= leaderState.termStart, !leaderState.reads.beforeFirstCommit.isEmpty else { return }
+        let beforeFirstCommit = leaderState.reads.beforeFirstCommit
+        leaderState.reads.beforeFirstCommit = []
+        for origin in beforeFirstCommit { beginRead(origin) }
     }
 
     /// Starts one round of heartbeats for all reads that arrived since the previous round.
     mutating func beginReadRound() {
-        let reads = leading.reads
-        guard reads.wantsRound, reads.round - reads.confirmed < UInt64(settings.readRoundsMax) else { return }
-        leading.reads.wantsRound = false
+        let reads = leaderState.reads
+        guard reads.needsNewRound, reads.round - reads.confirmed < UInt64(settings.readRoundsMax) else { return }
+        leaderState.reads.needsNewRound = false
         // With leases every heartbeat has a number of its own.
-        if !settings.leaseReads { leading.reads.round += 1 }
+        if !settings.leaseReads { leaderState.reads.round += 1 }
         broadcastHeartbeat()
         confirmReads()
     }
 
-    /// Answers the reads whose round a quorum has confirmed. Such a round may also end the leader's doubt.
+    /// Answers the reads whose round a quorum has confirmed. Such a round may also clear `mayBeDeposed`.
     mutating func confirmReads() {
-        let state = leading
-        let reached = configuration.reached { peer in
+        let state = leaderState
+        let reached = configuration.quorumValue { peer in
             peer == id ? state.reads.round : state.position(of: peer).map { state.progress[$0].round } ?? 0
         }
         guard let reached, reached > state.reads.confirmed else { return }
-        leading.reads.confirmed = reached
-        if let proof = leading.proof, reached >= proof { leading.proof = nil }
-        let ready = leading.reads.pending.prefix { $0.round <= reached }
-        leading.reads.pending.removeFirst(ready.count)
-        leading.reads.told = max(0, leading.reads.told - ready.count)
+        leaderState.reads.confirmed = reached
+        if let confirmationRound = leaderState.confirmationRound, reached >= confirmationRound { leaderState.confirmationRound = nil }
+        let ready = leaderState.reads.pending.prefix { $0.round <= reached }
+        leaderState.reads.pending.removeFirst(ready.count)
+        leaderState.reads.countAtLastClockReport = max(0, leaderState.reads.countAtLastClockReport - ready.count)
         for read in ready { answer(read.origin, index: read.index) }
     }
 
@@ -93,45 +93,45 @@ extension RaftCore {
 extension RaftCore {
     /// Sends the leader one request for all waiting reads.
     mutating func forwardReads() {
-        guard let leader, !forwarded.waiting.isEmpty || forwarded.asksAgain else { return }
-        let context = forwarded.nextContext
-        forwarded.nextContext += 1
-        if !forwarded.waiting.isEmpty { forwarded.sent.append(.init(context: context, ids: forwarded.waiting)) }
-        forwarded.waiting = []
-        forwarded.asksAgain = false
-        forwarded.silentTicks = 0
-        send(to: leader, .readIndex(context: ReadContext.make(context, vouches: !isAmnesiac)))
+        guard let leader, !forwardedReads.waiting.isEmpty || forwardedReads.needsRetry else { return }
+        let context = forwardedReads.nextContext
+        forwardedReads.nextContext += 1
+        if !forwardedReads.waiting.isEmpty { forwardedReads.sent.append(.init(context: context, ids: forwardedReads.waiting)) }
+        forwardedReads.waiting = []
+        forwardedReads.needsRetry = false
+        forwardedReads.silentTicks = 0
+        send(to: leader, .readIndex(context: ReadContext.make(context, confirmsTerm: !hasLostItsLog)))
     }
 
     /// Completes the forwarded reads of this request and of all earlier ones. The leader chose the index after all of
     /// them were sent, so it is valid for all.
-    mutating func finishForwarded(context given: UInt64, index: LogIndex) {
-        let context = ReadContext.number(given)
-        guard context < forwarded.nextContext else { return }
-        let answered = forwarded.sent.prefix { $0.context <= context }
-        forwarded.sent.removeFirst(answered.count)
+    mutating func finishForwardedReads(context echoedContext: UInt64, index: LogIndex) {
+        let context = ReadContext.number(echoedContext)
+        guard context < forwardedReads.nextContext else { return }
+        let answered = forwardedReads.sent.prefix { $0.context <= context }
+        forwardedReads.sent.removeFirst(answered.count)
         for read in answered.flatMap(\.ids) { readResults.append(ReadResult(id: read, index: index)) }
     }
 
     /// Schedules one new request for all forwarded reads after `readRetryTicks` ticks without a response. A late
     /// response to an earlier request is still accepted.
-    mutating func ageForwarded() {
-        guard !forwarded.sent.isEmpty else { return }
-        forwarded.silentTicks += 1
-        if forwarded.silentTicks >= settings.readRetryTicks { forwarded.asksAgain = true }
+    mutating func tickForwardedReads() {
+        guard !forwardedReads.sent.isEmpty else { return }
+        forwardedReads.silentTicks += 1
+        if forwardedReads.silentTicks >= settings.readRetryTicks { forwardedReads.needsRetry = true }
     }
 
     /// Ends the waiting reads without an index after a change of leadership. The shell may ask again.
     mutating func failReads() {
-        for read in forwarded.waiting { readResults.append(ReadResult(id: read)) }
-        for batch in forwarded.sent {
+        for read in forwardedReads.waiting { readResults.append(ReadResult(id: read)) }
+        for batch in forwardedReads.sent {
             for read in batch.ids { readResults.append(ReadResult(id: read)) }
         }
-        forwarded.waiting = []
-        forwarded.sent = []
-        forwarded.asksAgain = false
+        forwardedReads.waiting = []
+        forwardedReads.sent = []
+        forwardedReads.needsRetry = false
         guard case .leader(let state) = role else { return }
-        for origin in state.reads.early + state.reads.pending.map(\.origin) {
+        for origin in state.reads.beforeFirstCommit + state.reads.pending.map(\.origin) {
             if case .local(let read) = origin { readResults.append(ReadResult(id: read)) }
         }
     }

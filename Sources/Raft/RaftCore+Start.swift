@@ -2,27 +2,27 @@
 // Loading a large state takes seconds, and the other peers may lack a majority meanwhile.
 
 extension RaftCore {
-    /// Reports at startup that the state is still being loaded. Until `stateRead`, no entries are handed out to apply,
-    /// and this peer leads only if no other can. In that case it brings the others up to date and transfers leadership
-    /// to a peer that has its state.
-    package mutating func awaitState() {
-        isAwaitingState = true
+    /// Reports at startup that the state is still being loaded. Until `stateLoaded`, no entries are handed out to
+    /// apply, and this peer leads only if no other can. In that case it brings the others up to date and transfers
+    /// leadership to a peer that has its state.
+    package mutating func beginLoadingState() {
+        isLoadingState = true
         isApplyingSuspended = true
     }
 
     /// Reports that the state is loaded and includes all entries up to `metadata.index`. If the log lacks that entry,
     /// the previous process ended between installing a snapshot and resetting the log. The next save then resets the
     /// log.
-    package mutating func stateRead(_ metadata: SnapshotMetadata) {
+    package mutating func stateLoaded(_ metadata: SnapshotMetadata) {
         precondition(
-            isAwaitingState && installing == nil && metadata.index >= log.base.index,
+            isLoadingState && installingSnapshot == nil && metadata.index >= log.base.index,
             "state at \(metadata.id), log \(log.base)-\(log.last)")
         // The state may be durable before the save that contains its term.
         if metadata.term > term { becomeFollower(term: metadata.term, leader: nil) }
-        guard log.holds(metadata.id) else { return beginLog(behind: metadata) }
+        guard log.contains(metadata.id) else { return beginLog(behind: metadata) }
         if isLeader {
-            let known = log.cost(after: commitIndex, through: metadata.index)
-            leading.uncommittedBytes = max(0, leading.uncommittedBytes - known)
+            let committedBytes = log.cost(after: commitIndex, through: metadata.index)
+            leaderState.uncommittedBytes = max(0, leaderState.uncommittedBytes - committedBytes)
         }
         raiseCommit(to: metadata.index)
         configurations =
@@ -36,20 +36,20 @@ extension RaftCore {
             return fault = "this peer leads without entry \(metadata.index), which its own state has applied"
         }
         log.reset(to: metadata.id)
-        for position in saves.indices { saves[position].through = nil }
+        for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]
-        guard knowsItsRole() else { return }
-        installing = metadata
+        guard verifyWitnessRole() else { return }
+        installingSnapshot = metadata
         commitIndex = metadata.index
-        recallAmnesia()
+        endRecoveryIfCaughtUp()
     }
 
     /// Resumes applying after `metadata.index`, now that the state machine has the state at that index.
     mutating func beginApplying(after metadata: SnapshotMetadata) {
         // Cancel a running transfer: its target may have been unable to take over because it has no state either.
-        if isAwaitingState, isLeader { leading.transfer = nil }
+        if isLoadingState, isLeader { leaderState.transfer = nil }
         isApplyingSuspended = false
-        isAwaitingState = false
+        isLoadingState = false
         campaignsSkipped = 0
         snapshot = metadata
         appliedIndex = metadata.index

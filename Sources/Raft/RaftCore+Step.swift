@@ -4,12 +4,12 @@
 extension RaftCore {
     /// Handles a message from another peer. It is dropped if it is malformed, out of date or addressed to another peer.
     package mutating func step(_ message: Message) {
-        guard fault == nil, message.to == id, message.from != id, message.isSane else { return }
+        guard fault == nil, message.to == id, message.from != id, message.isWellFormed else { return }
         guard isStranger(message.from) else { return stepUnchecked(message) }
         // A peer that is the only voter in its own log accepts a non-member with a later term. Its log may be an old
         // copy from before the others joined, and as its own leader it would never notice that otherwise.
         guard configuration.allVoters != [id] || message.term <= term else { return stepUnchecked(message) }
-        guard !message.claimsToLead || leader == message.from || !hasRecentLeader else { return }
+        guard !message.isLeaderMessage || leader == message.from || !hasRecentLeader else { return }
         let before = self
         stepUnchecked(message)
         // A message from a non-member must not set `fault`: roll back.
@@ -34,7 +34,7 @@ extension RaftCore {
         case .preVote, .vote, .preVoteResponse, .voteResponse, .timeoutNow: stepElection(message)
         case .append, .heartbeat, .commit, .installSnapshot: stepFollower(message)
         case .appendResponse, .heartbeatResponse, .readIndex: stepLeader(message)
-        case .readIndexResponse(let context, let index): finishForwarded(context: context, index: index)
+        case .readIndexResponse(let context, let index): finishForwardedReads(context: context, index: index)
         }
     }
 
@@ -42,15 +42,14 @@ extension RaftCore {
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVote:
-            return !hasRecentLeader && isFreeToHelp()
+            return !hasRecentLeader && leaseAllowsVoting()
         case .preVoteResponse(granted: true):
             return true
         case .vote(_, let isTransfer):
             // A leader transfers only to voters. A transfer vote from any other peer is a late request of a removed
             // voter.
-            guard isTransfer && configuration.isVoter(message.from) || !hasRecentLeader && isFreeToHelp() else {
-                return false
-            }
+            let isTransferToVoter = isTransfer && configuration.isVoter(message.from)
+            guard isTransferToVoter || (!hasRecentLeader && leaseAllowsVoting()) else { return false }
             becomeFollower(term: message.term, leader: nil)
         case .append, .heartbeat, .commit, .installSnapshot:
             becomeFollower(term: message.term, leader: message.from)

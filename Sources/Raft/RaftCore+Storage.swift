@@ -6,13 +6,13 @@ extension RaftCore {
     /// Reports that the save with this ID, and all earlier saves, are durable.
     package mutating func saved(_ id: SaveID) {
         guard fault == nil else { return }
-        while let save = saves.first, save.id <= id {
-            saves.removeFirst()
+        while let save = pendingSaves.first, save.id <= id {
+            pendingSaves.removeFirst()
             if let through = save.through { log.markDurable(through: through) }
             if let metadata = save.snapshot { finishInstall(metadata) }
             release(save.messages)
         }
-        commitByCounting()
+        advanceCommitIndex()
     }
 
     /// Reports that the state machine has applied all entries up to `index`.
@@ -33,7 +33,7 @@ extension RaftCore {
     /// Drops the log up to `index`, or as far as a durable snapshot allows. Returns the new `compactIndex`.
     @discardableResult
     package mutating func compact(to index: LogIndex) -> LogIndex {
-        guard installing == nil else { return log.base.index }
+        guard installingSnapshot == nil else { return log.base.index }
         let bound = min(index, snapshot.index, log.durable)
         log.compact(to: bound)
         while configurations.count > 1, configurations[1].index <= log.base.index { configurations.removeFirst() }
@@ -44,30 +44,30 @@ extension RaftCore {
     /// log is still good, so this peer leads again if no other peer does.
     package mutating func suspendApplying() {
         isApplyingSuspended = true
-        isAwaitingState = false
+        isLoadingState = false
         guard isLeader else { return }
-        handOver()
+        transferLeadershipAtOnce()
         becomeFollower(term: term, leader: nil)
     }
 
     /// Reports that a replacement for a wrong state has arrived, up to `metadata.index`. The next save installs it, and
     /// later entries stay in the log. Returns false and changes nothing if the state does not fit the log.
     package mutating func replaceState(with metadata: SnapshotMetadata) -> Bool {
-        guard isApplyingSuspended, installing == nil, metadata.index >= appliedIndex, metadata.index >= log.base.index,
-            log.holds(metadata.id)
+        guard isApplyingSuspended, installingSnapshot == nil, metadata.index >= appliedIndex, metadata.index >= log.base.index,
+            log.contains(metadata.id)
         else { return false }
         // The sender had applied these entries, so they are committed, even if this peer has not heard so yet.
         raiseCommit(to: metadata.index)
         log.rebase(to: metadata.id)
         configurations =
             [(metadata.index, metadata.configuration)] + configurations.filter { $0.index > metadata.index }
-        installing = metadata
+        installingSnapshot = metadata
         return true
     }
 
     private mutating func finishInstall(_ metadata: SnapshotMetadata) {
-        guard let current = installing, current == metadata else { return }
-        installing = nil
+        guard let current = installingSnapshot, current == metadata else { return }
+        installingSnapshot = nil
         beginApplying(after: metadata)
     }
 
@@ -82,34 +82,34 @@ extension RaftCore {
     /// Returns the next save, or nil if there is nothing to save. The held messages are sent when that save is done. If
     /// there is no new save, they are sent when the last running save is done.
     mutating func takeSave() -> Save? {
-        let isInstalled = installing == nil || saves.contains { $0.snapshot == installing }
+        let isInstalled = installingSnapshot == nil || pendingSaves.contains { $0.snapshot == installingSnapshot }
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
-            releaseHeld()
+            releaseHeldMessages()
             return nil
         }
         isHardStateDirty = false
         lastSave = SaveID(rawValue: lastSave.rawValue + 1)
-        let metadata = isInstalled ? nil : installing
+        let metadata = isInstalled ? nil : installingSnapshot
         let entries = log.takeUnsaved()
-        saves.append(
+        pendingSaves.append(
             PendingSave(
-                id: lastSave, through: entries.last?.index, snapshot: metadata, messages: held, startTick: ticks))
-        held = []
+                id: lastSave, through: entries.last?.index, snapshot: metadata, messages: heldMessages, startTick: ticks))
+        heldMessages = []
         let state = HardState(term: term, vote: vote, commit: commitIndex)
         return Save(id: lastSave, hardState: state, entries: entries, snapshot: metadata)
     }
 
-    private mutating func releaseHeld() {
-        guard !held.isEmpty else { return }
-        let messages = held
-        held = []
-        guard !saves.isEmpty else { return release(messages) }
-        for message in messages { saves[saves.count - 1].hold(message) }
+    private mutating func releaseHeldMessages() {
+        guard !heldMessages.isEmpty else { return }
+        let messages = heldMessages
+        heldMessages = []
+        guard !pendingSaves.isEmpty else { return release(messages) }
+        for message in messages { pendingSaves[pendingSaves.count - 1].hold(message) }
     }
 
     /// Returns the next committed entries to apply, and marks them as handed out.
     mutating func takeCommitted() -> [Entry] {
-        guard installing == nil, !isApplyingSuspended else { return [] }
+        guard installingSnapshot == nil, !isApplyingSuspended else { return [] }
         let bound = settings.appliesBeforeSave ? commitIndex : min(commitIndex, log.durable)
         guard handedToApply < bound else { return [] }
         let entries = log.slice(from: handedToApply.next, through: bound, bytesMax: settings.applyBytesMax)
@@ -121,5 +121,5 @@ extension RaftCore {
     var isSaveStalled: Bool { saveAge >= UInt64(settings.saveStallTicks) }
 
     /// The age of the oldest running save in ticks; 0 if there is none.
-    var saveAge: UInt64 { saves.first.map { ticks - $0.startTick } ?? 0 }
+    var saveAge: UInt64 { pendingSaves.first.map { ticks - $0.startTick } ?? 0 }
 }

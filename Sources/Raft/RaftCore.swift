@@ -8,7 +8,7 @@ package struct RaftCore: Sendable {
     package let id: PeerID
     package let settings: RaftSettings
     /// The current term, which is part of the hard state. Read it as `term`.
-    package internal(set) var hardTerm: Term
+    package internal(set) var currentTerm: Term
     package internal(set) var vote: PeerID?
     package internal(set) var commitIndex: LogIndex
     package internal(set) var appliedIndex: LogIndex
@@ -27,42 +27,42 @@ package struct RaftCore: Sendable {
     var clock: Int64?
     /// The remaining time, in clock units, of this peer's lease promise not to campaign or vote. With lease reads, a
     /// restarted peer assumes that it has just given such a promise.
-    var promiseLeft: Int64
-    package internal(set) var leaseFigures = LeaseFigures()
+    var promiseUnitsLeft: Int64
+    package internal(set) var leaseCounters = LeaseCounters()
     /// The ticks since the election timer was last restarted.
     var electionElapsed = 0
     /// The randomized number of ticks after which this peer campaigns.
     var electionTimeout = 0
-    /// Extra ticks that are added to the timeouts while this machine is overloaded. See `wait(longerBy:)`.
-    var patience = 0
+    /// Extra ticks that are added to the timeouts while this machine is overloaded. See `extendTimeouts(by:)`.
+    var extraTimeoutTicks = 0
     /// The number of campaigns since this peer last knew a leader.
-    var fruitless = 0
+    var campaignsWithoutLeader = 0
     /// The ticks until this peer campaigns after `connectionLost` reported the leader dead; nil if no such campaign is
     /// planned.
-    var hintDelay: Int?
+    var earlyCampaignDelay: Int?
     /// The number of campaigns that the current connection-loss hint has started.
-    var hintAttempts = 0
+    var earlyCampaignAttempts = 0
     /// Set when the log has lost entries up to this index. This peer neither votes nor campaigns until its commit index
     /// reaches it.
-    var voteMark: LogIndex?
-    /// True from a start with an empty disk until this peer has caught up (see `Restored.isNewborn`). The shell keeps
-    /// the flag on disk until the entries with which the peer caught up are saved.
-    package internal(set) var isNewborn: Bool
+    var lostThroughIndex: LogIndex?
+    /// True from a start with an empty disk until this peer has caught up (see `Restored.mayHaveLostItsDisk`). The
+    /// shell keeps the flag on disk until the entries with which the peer caught up are saved.
+    package internal(set) var mayHaveLostItsDisk: Bool
 
     /// Messages that can be sent at once.
     var outbox: [Message] = []
     /// Messages that must wait until everything up to now is durable.
-    var held: [Message] = []
+    var heldMessages: [Message] = []
     /// The saves that the shell has not reported as done, oldest first.
-    var saves: [PendingSave] = []
+    var pendingSaves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)
     var isHardStateDirty = false
     /// The snapshot that is being installed, until its save is done.
-    var installing: SnapshotMetadata?
+    var installingSnapshot: SnapshotMetadata?
     /// True while the state machine's state is wrong or not loaded yet. No entries are applied meanwhile.
     var isApplyingSuspended = false
     /// True while the state is still being loaded at startup.
-    var isAwaitingState = false
+    var isLoadingState = false
     /// The peers that have not loaded their state yet, as far as the shell knows. A leader prefers other peers as
     /// transfer targets.
     package var peersWithoutState: Set<PeerID> = []
@@ -70,10 +70,10 @@ package struct RaftCore: Sendable {
     var campaignsSkipped = 0
     /// The last index that was handed to the shell in `Ready.committed`.
     var handedToApply: LogIndex
-    var forwarded: ForwardedReads
+    var forwardedReads: ForwardedReads
     var readResults: [ReadResult] = []
     /// The leadership that was last reported in a `Ready`.
-    var reported: Leadership?
+    var reportedLeadership: Leadership?
 
     /// Creates a peer from the data on its disk. `seed` must differ from start to start.
     package init(id: PeerID, settings: RaftSettings = RaftSettings(), restored: Restored, seed: UInt64) {
@@ -81,9 +81,9 @@ package struct RaftCore: Sendable {
         self.id = id
         self.settings = settings
         // The state may be durable before the save that contains its term, so the term is at least that of the state.
-        let reached = max(restored.snapshot.term, restored.entries.last?.term ?? .zero)
-        hardTerm = max(restored.hardState.term, reached)
-        vote = restored.hardState.term < reached ? nil : restored.hardState.vote
+        let latestStoredTerm = max(restored.snapshot.term, restored.entries.last?.term ?? .zero)
+        currentTerm = max(restored.hardState.term, latestStoredTerm)
+        vote = restored.hardState.term < latestStoredTerm ? nil : restored.hardState.vote
         log = Log(base: restored.base, entries: restored.entries)
         snapshot = restored.snapshot
         precondition(
@@ -93,15 +93,16 @@ package struct RaftCore: Sendable {
         handedToApply = snapshot.index
         commitIndex = max(snapshot.index, min(restored.hardState.commit, log.last.index))
         configurations = [(snapshot.index, snapshot.configuration)]
-        promiseLeft = settings.leaseReads || settings.mayHavePromised ? settings.promiseUnits + 1 : 0
+        promiseUnitsLeft = settings.leaseReads || settings.mayHavePromised ? settings.promiseUnits + 1 : 0
         generator = SeededGenerator(seed: seed)
-        forwarded = ForwardedReads(nextContext: generator.next() >> 1)
-        isNewborn = restored.isNewborn
-        voteMark = restored.voteMark.flatMap { $0 > commitIndex ? $0 : nil }
+        // The shift clears the top bit, which `ReadContext` uses as a flag.
+        forwardedReads = ForwardedReads(nextContext: generator.next() >> 1)
+        mayHaveLostItsDisk = restored.mayHaveLostItsDisk
+        lostThroughIndex = restored.lostThroughIndex.flatMap { $0 > commitIndex ? $0 : nil }
         readConfigurations(after: snapshot.index)
         resetElectionTimer()
         // Sets `fault` if settings and configuration disagree on whether this peer is a witness.
-        _ = knowsItsRole()
+        _ = verifyWitnessRole()
     }
 }
 
@@ -121,17 +122,17 @@ struct PendingSave: Sendable {
         guard case .appendResponse(let new) = message.body, new.rejection == nil else {
             return messages.append(message)
         }
-        let known = messages.lastIndex { other in
+        let earlier = messages.lastIndex { other in
             guard case .appendResponse(let old) = other.body, old.rejection == nil else { return false }
-            return other.to == message.to && other.term == message.term && old.isAmnesiac == new.isAmnesiac
+            return other.to == message.to && other.term == message.term && old.hasLostItsLog == new.hasLostItsLog
         }
-        guard let known else { return messages.append(message) }
-        if case .appendResponse(let old) = messages[known].body, old.index < new.index { messages[known] = message }
+        guard let earlier else { return messages.append(message) }
+        if case .appendResponse(let old) = messages[earlier].body, old.index < new.index { messages[earlier] = message }
     }
 }
 
 extension RaftCore {
-    package var term: Term { hardTerm }
+    package var term: Term { currentTerm }
     package var lastIndex: LogIndex { log.last.index }
     /// The size of the log in memory, as the sum of `Entry.cost`.
     package var logBytes: Int { log.bytes }
@@ -154,9 +155,9 @@ extension RaftCore {
 
     /// Whether this peer may not vote or campaign, because its log is damaged, lacks entries that it acknowledged, or
     /// may have been lost entirely.
-    package var isAmnesiac: Bool { voteMark != nil || isNewborn }
+    package var hasLostItsLog: Bool { lostThroughIndex != nil || mayHaveLostItsDisk }
     /// Whether any decided change is not durable yet.
-    package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installing != nil || !saves.isEmpty }
+    package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installingSnapshot != nil || !pendingSaves.isEmpty }
 
     package var leadership: Leadership {
         switch role {
@@ -167,7 +168,7 @@ extension RaftCore {
     }
 
     /// The leader's state, changed in place; only for code that runs when this peer leads.
-    var leading: LeaderState {
+    var leaderState: LeaderState {
         get {
             guard case .leader(let state) = role else { preconditionFailure("not leading: \(leadership)") }
             return state
@@ -191,7 +192,7 @@ extension RaftCore {
 
     /// Sends a message once everything that was decided up to now is durable.
     mutating func sendWhenSaved(to peer: PeerID, _ body: Message.Body) {
-        held.append(message(to: peer, body))
+        heldMessages.append(message(to: peer, body))
     }
 }
 
@@ -200,7 +201,7 @@ extension RaftCore {
     package mutating func takeReady() -> Ready? {
         guard fault == nil else { return nil }
         if isLeader {
-            serveByLease()
+            serveLeaseReads()
             beginReadRound()
             replicate()
         } else {
@@ -211,8 +212,8 @@ extension RaftCore {
         ready.committed = takeCommitted()
         ready.messages = take(&outbox)
         ready.reads = take(&readResults)
-        if leadership != reported {
-            reported = leadership
+        if leadership != reportedLeadership {
+            reportedLeadership = leadership
             ready.leadership = leadership
         }
         return ready.isEmpty ? nil : ready

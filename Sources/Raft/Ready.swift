@@ -12,7 +12,8 @@
 /// 3. **committed** is applied in order, across all `Ready`s, after the snapshot of any earlier `Ready` was installed,
 ///    then reported by `applied(to:)`. A fenced entry (`Entry.isFenced`) and an empty one have no effect.
 /// 4. **reads** with an index are served once that index is applied; those without one may be asked again.
-/// 5. **leadership** is news for observers; a leader may act only after its entry `termStart` is applied locally.
+/// 5. **leadership** reports a change of leader or role; a leader may act only after its entry `termStart` is applied
+/// locally.
 ///
 /// Then the shell calls `takeReady` again, until it returns nil.
 package struct Ready: Hashable, Sendable {
@@ -86,27 +87,27 @@ package struct Restored: Hashable, Sendable {
     package var entries: [Entry]
     /// Set if the log has lost entries up to this index. The peer neither votes nor campaigns until its commit index
     /// reaches it.
-    package var voteMark: LogIndex?
+    package var lostThroughIndex: LogIndex?
     /// The disk was empty, and this peer has not caught up since: it may have been a member that lost its disk. It
     /// neither votes nor campaigns until an entry of the leader's own term is committed here. False for the first
     /// members of a new cluster, which could not elect a leader otherwise.
-    package var isNewborn: Bool
+    package var mayHaveLostItsDisk: Bool
 
     package init(
-        hardState: HardState, snapshot: SnapshotMetadata, base: EntryID, entries: [Entry], voteMark: LogIndex? = nil,
-        isNewborn: Bool = false
+        hardState: HardState, snapshot: SnapshotMetadata, base: EntryID, entries: [Entry], lostThroughIndex: LogIndex? = nil,
+        mayHaveLostItsDisk: Bool = false
     ) {
-        self.isNewborn = isNewborn
+        self.mayHaveLostItsDisk = mayHaveLostItsDisk
         self.hardState = hardState
         self.snapshot = snapshot
         self.base = base
         self.entries = entries
-        self.voteMark = voteMark
+        self.lostThroughIndex = lostThroughIndex
     }
 
     /// True when the disk holds no term, vote, entry or state.
     package var isBlank: Bool {
-        hardState.term == .zero && entries.isEmpty && snapshot.index == .zero && voteMark == nil
+        hardState.term == .zero && entries.isEmpty && snapshot.index == .zero && lostThroughIndex == nil
     }
 
     /// The data for a peer's first start in a new cluster with these members. Pass `.empty` for a peer that will join

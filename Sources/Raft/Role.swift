@@ -29,7 +29,7 @@ struct LeaderState: Sendable {
     let termStart: LogIndex
     /// All other members and the peers in `leaving`, ordered by ID.
     var progress: [Progress]
-    var leaving: [Leaving] = []
+    var leaving: [LeavingPeer] = []
     /// The ticks since the last heartbeat.
     var heartbeatElapsed = 0
     /// The ticks since the last quorum check.
@@ -37,7 +37,7 @@ struct LeaderState: Sendable {
     /// The ticks since this peer became leader, including those in which it was stopped.
     var elapsed = 0
     /// The read round whose confirmation will prove that this peer still leads; nil if that is not in doubt.
-    var proof: UInt64?
+    var confirmationRound: UInt64?
     var transfer: Transfer?
     var uncommittedBytes: Int
     var reads = LeaderReads()
@@ -52,7 +52,7 @@ struct LeaderState: Sendable {
 }
 
 /// A removed peer. It still receives the log up to the entry that removed it.
-struct Leaving: Sendable {
+struct LeavingPeer: Sendable {
     var peer: PeerID
     var index: LogIndex
     /// The ticks since the entry at `index`, which removed the peer, was committed.
@@ -79,21 +79,21 @@ struct LeaderReads: Sendable {
     }
     /// The reads that arrived before the leader committed an entry in its term, when the commit index was not known
     /// yet.
-    var early: [Origin] = []
+    var beforeFirstCommit: [Origin] = []
     var pending: [Pending] = []
     /// The last round that was begun.
     var round: UInt64 = 0
     /// The last round that a quorum has answered.
     var confirmed: UInt64 = 0
     /// Whether reads are waiting for a round that has not begun.
-    var wantsRound = false
+    var needsNewRound = false
     /// The number of reads at the front of `pending` that arrived before the last clock report. A lease may serve
     /// these.
-    var told = 0
+    var countAtLastClockReport = 0
     /// The start times of the rounds that asked for a lease promise, oldest first.
-    var begun: [(round: UInt64, clock: Int64)] = []
-    static let begunMax = 64
-    var count: Int { early.count + pending.count }
+    var roundStarts: [(round: UInt64, clock: Int64)] = []
+    static let roundStartsMax = 64
+    var count: Int { beforeFirstCommit.count + pending.count }
 }
 
 /// The reads for which a follower asks its leader for a read index.
@@ -109,7 +109,7 @@ struct ForwardedReads: Sendable {
     /// Ticks since the last request.
     var silentTicks = 0
     /// Whether a request must be repeated because no response came.
-    var asksAgain = false
+    var needsRetry = false
     /// The context of the next request. It starts at random, so that answers to requests from before a restart match
     /// nothing.
     var nextContext: UInt64

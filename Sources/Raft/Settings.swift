@@ -8,8 +8,9 @@ package struct RaftSettings: Hashable, Sendable {
     /// For the minimum time it also refuses to vote for other peers.
     package var electionTicksMin = 15
     package var electionTicksMax = 30
-    /// The limit on the extra time that a peer waits when it runs late itself (`RaftCore.wait`); 0 disables that.
-    package var patienceTicksMax = 50
+    /// The limit on the extra time that a peer waits when it runs late itself (`RaftCore.extendTimeouts`).
+    /// 0 disables that.
+    package var extraTimeoutTicksMax = 50
     /// A leader whose save takes this long transfers leadership. It steps down `electionTicksMin` ticks later, even if
     /// the transfer failed.
     package var saveStallTicks = 50
@@ -54,15 +55,15 @@ package struct RaftSettings: Hashable, Sendable {
     /// passed before the promise was given, or the clock may have jumped. The leader shortens its lease by the same
     /// amount.
     package var leaseMarginTicks = 4
-    /// The length of a tick in the units of `tell(clock:)`, which are meant to be milliseconds.
+    /// The length of a tick in the units of `update(clock:)`, which are meant to be milliseconds.
     package var tickUnits = 10
 
     package init() {}
 
     package var isValid: Bool {
         heartbeatTicks > 0 && electionTicksMin > heartbeatTicks && electionTicksMax > electionTicksMin
-            && patienceTicksMax >= 0
+            && extraTimeoutTicksMax >= 0
             && saveStallTicks > 0 && appendBytesMax > 0 && appendEntriesMax > 0 && inflightMessagesMax > 0
-            && inflightBytesMax > 0 && readRoundsMax > 0 && readRetryTicks > 0 && hasSaneLease
+            && inflightBytesMax > 0 && readRoundsMax > 0 && readRetryTicks > 0 && hasValidLeaseSettings
     }
 }
