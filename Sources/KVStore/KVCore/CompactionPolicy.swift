@@ -32,7 +32,7 @@ struct RevisionSamples: Sendable {
     private var samples: [(time: Int64, revision: Revision)] = []
 
     /// Records the current revision, and returns the newest recorded one that is at least `age` old.
-    mutating func note(_ revision: Revision, now: Int64, age: Int64) -> Revision? {
+    mutating func record(_ revision: Revision, now: Int64, age: Int64) -> Revision? {
         var target: Revision?
         if let due = samples.lastIndex(where: { now &- $0.time >= age }) {
             target = samples[due].revision

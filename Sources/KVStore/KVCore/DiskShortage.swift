@@ -9,57 +9,57 @@ struct DiskShortage: Sendable {
     /// The interval at which a report of low space is repeated.
     static let reportIntervalMilliseconds: Int64 = 1000
     /// The time for which a report stays valid.
-    static let freshMilliseconds = 3 * reportIntervalMilliseconds
+    static let reportLifetimeMilliseconds = 3 * reportIntervalMilliseconds
     /// The time between two attempts to transfer leadership because of low space.
-    static let handOverMilliseconds: Int64 = 5000
+    static let transferRetryMilliseconds: Int64 = 5000
     /// How long a leader waits before it transfers leadership, so that other members can report low space first.
-    static let hearMilliseconds = 2 * reportIntervalMilliseconds
+    static let transferDelayMilliseconds = 2 * reportIntervalMilliseconds
     /// Whether this member's own disk is low on space.
     var isLow = false
     /// On the leader: the other members that are low on space, and when their reports expire.
-    private var others: [PeerID: Int64] = [:]
+    private var reportExpiries: [PeerID: Int64] = [:]
     /// On a follower: the time until which growth is refused, by order of the leader.
     var refusesUntil: Int64 = .min
     /// The last report that was sent, and when.
-    var told = false
-    var toldAt: Int64 = .min
-    var nextHandOver: Int64 = .min
+    var lastSent = false
+    var lastSentAt: Int64 = .min
+    var nextTransferAt: Int64 = .min
 
-    mutating func hear(_ isLow: Bool, from peer: PeerID, at now: Int64) {
-        others[peer] = isLow ? now + Self.freshMilliseconds : nil
+    mutating func record(_ isLow: Bool, from peer: PeerID, at now: Int64) {
+        reportExpiries[peer] = isLow ? now + Self.reportLifetimeMilliseconds : nil
     }
 
     func isLow(_ peer: PeerID, own: PeerID, at now: Int64) -> Bool {
-        peer == own ? isLow : others[peer].map { now < $0 } ?? false
+        peer == own ? isLow : reportExpiries[peer].map { now < $0 } ?? false
     }
 
     /// Whether any member is low on space. It is cheap, because every proposal checks it.
-    var isAnyLow: Bool { isLow || !others.isEmpty }
+    var isAnyLow: Bool { isLow || !reportExpiries.isEmpty }
 
     /// Forgets the reports after a change of leadership.
     mutating func forget(at now: Int64) {
-        others = [:]
-        nextHandOver = now + Self.hearMilliseconds
-        (told, toldAt) = (false, .min)
+        reportExpiries = [:]
+        nextTransferAt = now + Self.transferDelayMilliseconds
+        (lastSent, lastSentAt) = (false, .min)
     }
 }
 
 extension ReplicaCore {
     /// Called by the shell to report whether this member's disk is low on space.
-    package mutating func diskRoomChanged(isLow: Bool) {
-        shortage.isLow = isLow
-        shortage.nextHandOver = max(shortage.nextHandOver, now + DiskShortage.hearMilliseconds)
+    package mutating func diskSpaceChanged(isLow: Bool) {
+        diskShortage.isLow = isLow
+        diskShortage.nextTransferAt = max(diskShortage.nextTransferAt, now + DiskShortage.transferDelayMilliseconds)
     }
 
     /// True while proposals that make the state grow are refused here: the state is at its limit, or too many disks are
     /// nearly full.
     package var refusesGrowth: Bool {
-        state.stateBytes > limits.stateBytesMax || now < shortage.refusesUntil || (raft.isLeader && isShortOfRoom)
+        state.stateBytes > limits.stateBytesMax || now < diskShortage.refusesUntil || (raft.isLeader && lacksQuorumWithSpace)
     }
 
     /// On the leader: whether the members with enough space are fewer than a quorum.
-    private var isShortOfRoom: Bool {
-        shortage.isAnyLow && raft.configuration.withData.outcome { !shortage.isLow($0, own: id, at: now) } != .won
+    private var lacksQuorumWithSpace: Bool {
+        diskShortage.isAnyLow && raft.configuration.withoutWitness.outcome { !diskShortage.isLow($0, own: id, at: now) } != .won
     }
 
     /// Sends the reports on disk space; called on each tick. A follower reports to the leader every second while its
@@ -67,44 +67,46 @@ extension ReplicaCore {
     /// refuse growth.
     mutating func reportDiskSpace() {
         guard let leader = raft.leader else { return }
-        let isLeading = leader == id, message: Bool = isLeading ? isShortOfRoom : shortage.isLow
+        let isLeading = leader == id
+        let isShort: Bool = isLeading ? lacksQuorumWithSpace : diskShortage.isLow
         if isLeading {
-            shortage.refusesUntil = .min
-            handOverForRoom()
+            diskShortage.refusesUntil = .min
+            transferLeadershipIfLow()
         }
-        let hasChanged = message != shortage.told
-        guard hasChanged || (message && now - shortage.toldAt >= DiskShortage.reportIntervalMilliseconds) else {
+        let hasChanged = isShort != diskShortage.lastSent
+        guard hasChanged || (isShort && now - diskShortage.lastSentAt >= DiskShortage.reportIntervalMilliseconds) else {
             return
         }
-        (shortage.told, shortage.toldAt) = (message, now)
-        guard isLeading else { return output.messages.append(Envelope(to: leader, .diskLow(message))) }
-        for peer in raft.configuration.withData.peers where peer != id {
-            output.messages.append(Envelope(to: peer, .growthRefused(message)))
+        (diskShortage.lastSent, diskShortage.lastSentAt) = (isShort, now)
+        guard isLeading else { return output.messages.append(Envelope(to: leader, .diskLow(isShort))) }
+        for peer in raft.configuration.withoutWitness.peers where peer != id {
+            output.messages.append(Envelope(to: peer, .growthRefused(isShort)))
         }
     }
 
-    mutating func hearRoom(_ isLow: Bool, from peer: PeerID) {
+    mutating func receiveDiskReport(_ isLow: Bool, from peer: PeerID) {
         guard raft.isLeader, raft.configuration.contains(peer) else { return }
-        shortage.hear(isLow, from: peer, at: now)
+        diskShortage.record(isLow, from: peer, at: now)
     }
 
-    mutating func hearRefusal(_ isRefused: Bool, from peer: PeerID) {
+    mutating func receiveGrowthRefusal(_ isRefused: Bool, from peer: PeerID) {
         guard peer == raft.leader else { return }
-        shortage.refusesUntil = isRefused ? now + DiskShortage.freshMilliseconds : .min
+        diskShortage.refusesUntil = isRefused ? now + DiskShortage.reportLifetimeMilliseconds : .min
     }
 
     /// Transfers leadership from a leader that is low on space to the most up-to-date voter that is not.
-    private mutating func handOverForRoom() {
-        guard shortage.isLow, now >= shortage.nextHandOver, raft.transferTargetID == nil else { return }
-        let able = raft.followers.filter { follower in
+    private mutating func transferLeadershipIfLow() {
+        guard diskShortage.isLow, now >= diskShortage.nextTransferAt, raft.transferTargetID == nil else { return }
+        let eligible = raft.followers.filter { follower in
             follower.isActive && follower.state == .replicate
-                && raft.configuration.withData.isVoter(follower.id)
-                && !shortage.isLow(follower.id, own: id, at: now)
+                && raft.configuration.withoutWitness.isVoter(follower.id)
+                && !diskShortage.isLow(follower.id, own: id, at: now)
         }
-        guard let best = able.max(by: { ($0.match, $1.id) < ($1.match, $0.id) }) else { return }
-        shortage.nextHandOver = now + DiskShortage.handOverMilliseconds
+        // Among equally long logs the lowest ID wins.
+        guard let best = eligible.max(by: { ($0.match, $1.id) < ($1.match, $0.id) }) else { return }
+        diskShortage.nextTransferAt = now + DiskShortage.transferRetryMilliseconds
         do throws(TransferRefusal) { try raft.transferLeadership(to: best.id) } catch {
-            shortage.nextHandOver = now + DiskShortage.reportIntervalMilliseconds
+            diskShortage.nextTransferAt = now + DiskShortage.reportIntervalMilliseconds
         }
     }
 }

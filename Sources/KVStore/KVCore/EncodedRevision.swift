@@ -48,11 +48,11 @@ package struct EncodedRevision: Sendable {
 
     /// Calls `body` with the position and a view of each change, in order.
     package func forEach(_ body: (Int, EventView) throws -> Void) throws {
-        var place = 0
+        var position = 0
         for part in parts {
             _ = try EncodedRevision.walk(part) { event in
-                try body(place, event)
-                place += 1
+                try body(position, event)
+                position += 1
             }
         }
     }
@@ -71,13 +71,13 @@ package struct EncodedRevision: Sendable {
 extension RevisionEvents {
     /// Calls `body` with the position and a view of each change, like `EncodedRevision.forEach`.
     package func forEach(_ body: (Int, EventView) throws -> Void) rethrows {
-        for (place, event) in events.enumerated() {
+        for (position, event) in events.enumerated() {
             try event.current.withView { current in
                 guard let previous = event.previous else {
-                    return try body(place, EventView(kind: event.kind, current: current, previous: nil))
+                    return try body(position, EventView(kind: event.kind, current: current, previous: nil))
                 }
                 try previous.withView {
-                    try body(place, EventView(kind: event.kind, current: current, previous: $0))
+                    try body(position, EventView(kind: event.kind, current: current, previous: $0))
                 }
             }
         }

@@ -10,8 +10,10 @@ package struct RevisionEvents: Hashable, Sendable {
         self.revision = revision
         self.events = events
     }
+    /// The estimated memory that a revision takes besides its events.
+    private static let overheadBytes = 64
     /// The size that counts against the window's limit.
-    package var bytes: Int { events.reduce(64) { $0 + $1.bytes } }
+    package var bytes: Int { events.reduce(Self.overheadBytes) { $0 + $1.bytes } }
 
     /// Splits the changes, in order, into pieces of about `bytesMax`. One revision can be large: a deletion of all keys
     /// contains all their values.
@@ -50,7 +52,9 @@ extension KVEvent {
 
 extension KeyValue {
     /// The record's size, as it counts for limits.
-    package var bytes: Int { key.bytes.count + value.count + 96 }
+    package var bytes: Int { key.bytes.count + value.count + Self.overheadBytes }
+    /// The estimated memory that a record takes besides its key and value.
+    private static var overheadBytes: Int { 96 }
 }
 
 /// Contiguous revisions `floor+1 ... last`, in small blocks, so that a write copies only one block while readers hold a

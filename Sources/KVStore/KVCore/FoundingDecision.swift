@@ -54,7 +54,7 @@ package struct FoundingDecision: Hashable, Sendable {
     /// The other members, except the witness, which stores no data.
     private let others: Set<PeerID>
     /// The members that answered that they have no data, with their directory IDs.
-    private var empty: Founders = [:]
+    private var emptyMembers: Founders = [:]
     /// The members that repeated that answer in the current round.
     private var confirmed: Set<PeerID> = []
 
@@ -83,8 +83,8 @@ package struct FoundingDecision: Hashable, Sendable {
     /// that round with the same directory ID, the cluster may be bootstrapped.
     private mutating func note(_ directory: UInt64, of peer: PeerID, asked: Int) {
         guard others.contains(peer) else { return }
-        if empty.updateValue(directory, forKey: peer) != directory {
-            guard empty.count == others.count else { return }
+        if emptyMembers.updateValue(directory, forKey: peer) != directory {
+            guard emptyMembers.count == others.count else { return }
             // A directory that is still empty in the next round was also empty at this moment.
             round += 1
             confirmed = []
@@ -93,7 +93,7 @@ package struct FoundingDecision: Hashable, Sendable {
         }
         guard confirmed.count == others.count else { return }
         verdict = .isNew
-        founders = empty.merging([question.member: question.directory]) { $1 }
+        founders = emptyMembers.merging([question.member: question.directory]) { $1 }
     }
 
     /// Whether the member must ask before it starts. A witness never asks: it may safely lose its disk, because it does
@@ -114,7 +114,7 @@ extension ReplicaCore {
         if question.joins { return members.isVoter(question.member) ? .tookPart : nil }
         if founders[question.member] == question.directory { return .founded(founders) }
         // Only the state records which members took part before the log's first entry.
-        guard !awaitsState else { return .cannotTell }
+        guard !isLoadingState else { return .cannotTell }
         // A cluster from before directory IDs existed has no founders. There, a voter is new only if the replicated
         // member directory does not list it.
         guard founders.isEmpty, members.isVoter(question.member), state.members[question.member] == nil else {

@@ -1,7 +1,7 @@
 // A fast 64-bit hash for log checksums and for comparing the members' states. It is not cryptographic. It is written to
 // disk, so it must stay the same on every machine and in every version.
 
-/// Mixes words by wide multiplication.
+/// Mixes words by wide multiplication, in the manner of wyhash. The constants are arbitrary but fixed.
 package struct Hash64: Sendable {
     package private(set) var value: UInt64
 

@@ -67,11 +67,11 @@ package struct KVView: Sendable {
     private func filtered(_ request: RangeRequest, limit: Int) -> [KeyValue] {
         var items: [KeyValue] = []
         if let key = request.range.single {
-            if let item = tree.get(key), request.admits(item) { items.append(item) }
+            if let item = tree.get(key), request.passesFilters(item) { items.append(item) }
             return items
         }
         tree.forEach(request.range) { item in
-            if request.admits(item) { items.append(item) }
+            if request.passesFilters(item) { items.append(item) }
             return items.count <= limit
         }
         return items
@@ -83,17 +83,17 @@ package struct KVView: Sendable {
         guard limit < tree.count(request.range) else {
             return filtered(request, limit: .max).sorted(by: request.isBefore)
         }
-        var best = Best(limit + 1, request.isBefore)
+        var topRecords = TopRecords(limit + 1, request.isBefore)
         tree.forEach(request.range) { item in
-            if request.admits(item) { best.offer(item) }
+            if request.passesFilters(item) { topRecords.offer(item) }
             return true
         }
-        return best.sorted()
+        return topRecords.sorted()
     }
 }
 
 /// Keeps the first N records in a sort order, in a heap whose top is the last of them.
-private struct Best {
+private struct TopRecords {
     private var heap: [KeyValue] = []
     private let count: Int
     private let isBefore: (KeyValue, KeyValue) -> Bool
@@ -106,16 +106,16 @@ private struct Best {
     mutating func offer(_ item: KeyValue) {
         if heap.count < count {
             heap.append(item)
-            rise(heap.count - 1)
+            siftUp(heap.count - 1)
         } else if let top = heap.first, isBefore(item, top) {
             heap[0] = item
-            sink()
+            siftDown()
         }
     }
 
     func sorted() -> [KeyValue] { heap.sorted(by: isBefore) }
 
-    private mutating func rise(_ start: Int) {
+    private mutating func siftUp(_ start: Int) {
         var i = start
         while i > 0, isBefore(heap[(i - 1) / 2], heap[i]) {
             heap.swapAt(i, (i - 1) / 2)
@@ -123,7 +123,7 @@ private struct Best {
         }
     }
 
-    private mutating func sink() {
+    private mutating func siftDown() {
         var i = 0
         while true {
             var last = i
@@ -152,7 +152,7 @@ extension RangeRequest {
     }
 
     /// Whether the record passes the request's revision filters.
-    func admits(_ item: KeyValue) -> Bool {
+    func passesFilters(_ item: KeyValue) -> Bool {
         (modRevisions.map { $0.contains(item.modRevision.rawValue) } ?? true)
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
     }

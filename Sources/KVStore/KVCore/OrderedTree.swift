@@ -64,9 +64,9 @@ package struct OrderedTree: Sendable {
         return put(&record) { _, _ in }
     }
 
-    /// Like `put`, but if the key exists, `complete` can update the new record from the old one in the same descent.
-    mutating func put(_ record: inout KeyValue, _ complete: (inout KeyValue, KeyValue) -> Void) -> KeyValue? {
-        let (previous, split) = Self.put(&root, &record, complete)
+    /// Like `put`, but if the key exists, `carryOver` can update the new record from the old one in the same descent.
+    mutating func put(_ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void) -> KeyValue? {
+        let (previous, split) = Self.put(&root, &record, carryOver)
         if let split { grow(split) }
         return previous
     }
@@ -182,12 +182,12 @@ extension OrderedTree {
     }
 
     private static func put(
-        _ node: inout TreeNode, _ record: inout KeyValue, _ complete: (inout KeyValue, KeyValue) -> Void
+        _ node: inout TreeNode, _ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
-        guard !node.isLeaf else { return putLeaf(node, &record, complete) }
+        guard !node.isLeaf else { return putLeaf(node, &record, carryOver) }
         let index = childIndex(node.separators, record.key)
-        let (previous, split) = put(&node.children[index], &record, complete)
+        let (previous, split) = put(&node.children[index], &record, carryOver)
         if previous == nil { node.count += 1 }
         guard let split else { return (previous, nil) }
         node.separators.insert(split.separator, at: index)
@@ -196,13 +196,13 @@ extension OrderedTree {
     }
 
     private static func putLeaf(
-        _ node: TreeNode, _ record: inout KeyValue, _ complete: (inout KeyValue, KeyValue) -> Void
+        _ node: TreeNode, _ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {
         node.signatures.withLock { $0 = [] }
         let i = lowerBound(node.records, record.key)
         if i < node.records.count, node.records[i].key == record.key {
             let previous = node.records[i]
-            complete(&record, previous)
+            carryOver(&record, previous)
             node.records[i] = record
             return (previous, nil)
         }

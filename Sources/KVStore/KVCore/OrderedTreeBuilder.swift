@@ -30,16 +30,18 @@ package struct OrderedTreeBuilder {
         var tree = OrderedTree()
         var level = leaves.map { (smallest: $0.records[0].key, node: $0) }
         leaves = []
-        while level.count > 1 { level = Self.above(level) }
+        while level.count > 1 { level = Self.parentLevel(level) }
         if let top = level.first { tree.root = top.node }
         return tree
     }
 
     /// Builds the next level up, grouping neighbouring nodes evenly so that no parent is underfull.
-    private static func above(_ level: [(smallest: Key, node: TreeNode)]) -> [(smallest: Key, node: TreeNode)] {
+    private static func parentLevel(_ level: [(smallest: Key, node: TreeNode)]) -> [(smallest: Key, node: TreeNode)] {
         let groups = (level.count + OrderedTree.widthMax - 1) / OrderedTree.widthMax
         return (0..<groups).map { group in
-            let part = level[level.count * group / groups..<level.count * (group + 1) / groups]
+            let start = level.count * group / groups
+            let end = level.count * (group + 1) / groups
+            let part = level[start..<end]
             let children = part.map(\.node)
             let node = TreeNode(
                 separators: part.dropFirst().map(\.smallest), children: children,

@@ -1,5 +1,5 @@
 // Binary encoding of records, events, leases, sessions and outcomes: in `state.sqlite`, in snapshots and between peers.
-// A result that contains records is never stored in full (see `Outcome.kept`); it is encoded as `txnSettled`.
+// A result that contains records is never stored in full (see `Outcome.storedForm`); it is encoded as `txnSettled`.
 
 extension ByteWriter {
     package mutating func put(_ record: KeyValue) {
@@ -35,11 +35,11 @@ extension ByteWriter {
     }
 
     package mutating func put(_ outcome: Outcome) {
-        switch outcome.kept {
+        switch outcome.storedForm {
         case .txn(let result): put(byte: 0); put(result)
         case .txnSettled(let succeeded, let revision): put(byte: 1); put(flag: succeeded); put(revision.rawValue)
         case .lease(let id, let ttl): put(byte: 2); put(id.rawValue); put(ttl)
-        case .kept(let rest): put(byte: 3); put(list: rest) { $0.put($1) }
+        case .kept(let lifetimes): put(byte: 3); put(list: lifetimes) { $0.put($1) }
         case .done(let revision): put(byte: 4); put(revision.rawValue)
         case .fenced: put(byte: 5)
         case .refused(let refusal): put(byte: 6); put(refusal)
@@ -49,9 +49,9 @@ extension ByteWriter {
     private mutating func put(_ result: TxnResult) {
         put(flag: result.succeeded)
         put(result.revision.rawValue)
-        put(list: result.results) { writer, one in
+        put(list: result.results) { writer, opResult in
             // A delete is stored as its count + 1, and a put as 0.
-            if case .delete(let count, _) = one { writer.put(count &+ 1) } else { writer.put(Int64(0)) }
+            if case .delete(let count, _) = opResult { writer.put(count &+ 1) } else { writer.put(Int64(0)) }
         }
     }
 

@@ -3,15 +3,15 @@
 
 extension RangeRequest {
     /// Whether the request reads at a past revision.
-    package var isOfPast: Bool { revision.map { $0 > .zero } ?? false }
+    package var readsPastRevision: Bool { revision.map { $0 > .zero } ?? false }
 }
 
 extension Txn {
     /// Whether the transaction may read a past revision. This is a cheap first check; most transactions do not.
-    package var hasRanges: Bool {
+    package var mayReadPastRevision: Bool {
         func isRead(_ op: Op) -> Bool {
             switch op {
-            case .range(let request): request.isOfPast
+            case .range(let request): request.readsPastRevision
             case .txn: true
             case .put, .delete: false
             }
@@ -23,7 +23,7 @@ extension Txn {
     package var pastRanges: [RangeRequest] {
         (success + failure).flatMap { op -> [RangeRequest] in
             switch op {
-            case .range(let request): request.isOfPast ? [request] : []
+            case .range(let request): request.readsPastRevision ? [request] : []
             case .txn(let nested): nested.pastRanges
             case .put, .delete: []
             }
@@ -36,16 +36,16 @@ extension Txn {
         _ result: TxnResult, _ answers: [RangeRequest: RangeResult], missing: inout [RangeRequest]
     ) -> TxnResult {
         var result = result
-        for (place, op) in (result.succeeded ? success : failure).enumerated() where place < result.results.count {
-            switch (op, result.results[place]) {
-            case (.range(let request), .range) where request.isOfPast:
+        for (position, op) in (result.succeeded ? success : failure).enumerated() where position < result.results.count {
+            switch (op, result.results[position]) {
+            case (.range(let request), .range) where request.readsPastRevision:
                 if let answer = answers[request] {
-                    result.results[place] = .range(answer)
+                    result.results[position] = .range(answer)
                 } else {
                     missing.append(request)
                 }
             case (.txn(let nested), .txn(let inner)):
-                result.results[place] = .txn(nested.filled(inner, answers, missing: &missing))
+                result.results[position] = .txn(nested.filled(inner, answers, missing: &missing))
             default: continue
             }
         }

@@ -8,7 +8,7 @@ package struct PastView: Sendable {
     private let snapshot: StoreSnapshot
     private let range: KeyRange
     /// For each key that changed after `revision`, its record at `revision`; nil if the key did not exist then.
-    private var before: [Key: KeyValue?] = [:]
+    private var recordsAtRevision: [Key: KeyValue?] = [:]
     /// The revision up to which changes have been added.
     package private(set) var seen: Revision
 
@@ -29,23 +29,23 @@ package struct PastView: Sendable {
     package mutating func add(_ item: RevisionEvents) -> Bool {
         guard item.revision == seen.next else { return false }
         seen = item.revision
-        note(item)
+        recordPreviousValues(item)
         return true
     }
 
-    private mutating func note(_ item: RevisionEvents) {
-        for event in item.events where range.contains(event.current.key) && before[event.current.key] == nil {
-            before[event.current.key] = .some(event.previous)
+    private mutating func recordPreviousValues(_ item: RevisionEvents) {
+        for event in item.events where range.contains(event.current.key) && recordsAtRevision[event.current.key] == nil {
+            recordsAtRevision[event.current.key] = .some(event.previous)
         }
     }
 
     /// The view, valid only within the range; nil while revisions are missing.
     package func finish() -> KVView? {
         guard let recent = snapshot.window.after(seen) else { return nil }
-        var all = self
-        for item in recent { all.note(item) }
+        var complete = self
+        for item in recent { complete.recordPreviousValues(item) }
         var tree = snapshot.view.tree
-        for (key, record) in all.before.sorted(by: { $0.key < $1.key }) {
+        for (key, record) in complete.recordsAtRevision.sorted(by: { $0.key < $1.key }) {
             if let record { tree.put(record) } else { tree.remove(key) }
         }
         return KVView(revision: revision, compactRevision: snapshot.view.compactRevision, tree: tree)

@@ -100,10 +100,10 @@ extension PeerMessage {
         case .raft(let message): writer.put(byte: 1); writer.put(message)
         case .propose(let list):
             writer.put(byte: 2)
-            writer.put(list: list) { writer, one in
-                writer.put(one.serial)
-                writer.put(optional: one.fence) { $0.put($1.rawValue) }
-                writer.put(one.data)
+            writer.put(list: list) { writer, proposal in
+                writer.put(proposal.serial)
+                writer.put(optional: proposal.fence) { $0.put($1.rawValue) }
+                writer.put(proposal.data)
             }
         case .proposeRefused(let serials): writer.put(byte: 3); writer.put(list: serials) { $0.put($1) }
         case .snapshotChunk(let chunk):

@@ -21,7 +21,7 @@ extension ByteWriter {
             put(byte: 6)
             put(response.index.rawValue)
             put(optional: response.rejection) { $0.put($1) }
-            put(flag: response.isAmnesiac)
+            put(flag: response.hasLostItsLog)
         case .heartbeat(let commit, let round): put(byte: 7); put(commit.rawValue); put(round)
         case .heartbeatResponse(let round): put(byte: 8); put(round)
         case .commit(let index): put(byte: 9); put(index.rawValue)
@@ -73,7 +73,7 @@ extension ByteReader {
         case 6:
             let index = LogIndex(try unsigned())
             let rejection = try optional { (r: inout ByteReader) throws(DecodeError) in try r.entryID() }
-            return .appendResponse(.init(index: index, rejection: rejection, isAmnesiac: try flag()))
+            return .appendResponse(.init(index: index, rejection: rejection, hasLostItsLog: try flag()))
         case 7: return .heartbeat(commit: LogIndex(try unsigned()), round: try unsigned())
         case 8: return .heartbeatResponse(round: try unsigned())
         case 9: return .commit(LogIndex(try unsigned()))

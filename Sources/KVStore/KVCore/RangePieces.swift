@@ -19,13 +19,13 @@ package struct RangePieces: Sendable {
     private let bytesMax: Int
     private var next: Key
     /// The number of records that the limit still allows.
-    private var left: Int64
+    private var limitLeft: Int64
     /// The number of records that may still have to be visited.
     private var visitsLeft: Int
     /// The complete result, if the request asks for an order other than ascending keys.
     private var sorted: RangeResult?
     /// The number of records in `sorted` that were already returned.
-    private var given = 0
+    private var returnedCount = 0
 
     /// A piece ends with the record that reaches `bytesMax`.
     package init(_ request: RangeRequest, in view: KVView, bytesMax: Int) {
@@ -33,7 +33,7 @@ package struct RangePieces: Sendable {
         self.request = request
         self.bytesMax = bytesMax
         next = request.range.lower
-        left = request.limit > 0 ? request.limit : .max
+        limitLeft = request.limit > 0 ? request.limit : .max
         visitsLeft = view.visits(request)
     }
 
@@ -48,24 +48,29 @@ package struct RangePieces: Sendable {
 
     private mutating func takeNext() -> Piece {
         var piece = Piece(isLast: true)
-        var bytes = 0, visited = 0, left = left, goesOn: Key?
+        var bytes = 0, visited = 0, limitLeft = limitLeft, resumeKey: Key?
         view.forEach(KeyRange(lower: next, upper: request.range.upper)) { item in
             guard bytes < bytesMax, visited < Self.visitsMax else {
-                goesOn = item.key
+                resumeKey = item.key
                 return false
             }
             visited += 1
-            guard request.admits(item) else { return true }
-            piece.more = left == 0
+            guard request.passesFilters(item) else { return true }
+            piece.more = limitLeft == 0
             guard !piece.more else { return false }
-            left -= 1
+            limitLeft -= 1
             piece.items.append(item)
             if request.keysOnly { piece.items[piece.items.count - 1].value = [] }
             bytes += piece.items[piece.items.count - 1].bytes
             return true
         }
-        (self.left, visitsLeft) = (left, max(0, visitsLeft - visited))
-        if let goesOn { (next, piece.isLast) = (goesOn, false) } else { piece.count = Int64(view.count(request.range)) }
+        (self.limitLeft, visitsLeft) = (limitLeft, max(0, visitsLeft - visited))
+        if let resumeKey {
+            next = resumeKey
+            piece.isLast = false
+        } else {
+            piece.count = Int64(view.count(request.range))
+        }
         return piece
     }
 
@@ -73,12 +78,12 @@ package struct RangePieces: Sendable {
         let result = sorted ?? view.range(request)
         (sorted, visitsLeft) = (result, 0)
         var piece = Piece(), bytes = 0
-        while given < result.items.count, bytes < bytesMax {
-            piece.items.append(result.items[given])
-            bytes += result.items[given].bytes
-            given += 1
+        while returnedCount < result.items.count, bytes < bytesMax {
+            piece.items.append(result.items[returnedCount])
+            bytes += result.items[returnedCount].bytes
+            returnedCount += 1
         }
-        if given == result.items.count {
+        if returnedCount == result.items.count {
             piece = Piece(items: piece.items, isLast: true, more: result.more, count: result.count)
         }
         return piece

@@ -3,12 +3,12 @@
 
 extension Txn {
     /// Whether the transaction only reads the current revision: no branch writes, and none reads a past revision.
-    package var readsPresentOnly: Bool {
+    package var onlyReadsCurrentRevision: Bool {
         func isRead(_ op: Op) -> Bool {
             switch op {
             case .put, .delete: false
-            case .range(let request): request.revision ?? .zero == .zero
-            case .txn(let nested): nested.readsPresentOnly
+            case .range(let request): (request.revision ?? .zero) == .zero
+            case .txn(let nested): nested.onlyReadsCurrentRevision
             }
         }
         return success.allSatisfy(isRead) && failure.allSatisfy(isRead)
@@ -26,12 +26,12 @@ package struct ReadTxn: Sendable {
 
     /// Throws if the transaction is malformed or would visit too many records.
     package init(_ txn: Txn, in view: KVView) throws(Refusal) {
-        if let refusal = TxnShape.check(txn) { throw refusal }
+        if let refusal = TxnValidator.check(txn) { throw refusal }
         self.view = view
         self.txn = txn
         var decisions: [Bool] = []
         var visited = 0
-        try Self.decide(txn, view, &decisions, &visited)
+        try Self.evaluateComparisons(txn, view, &decisions, &visited)
         self.decisions = decisions
         self.visited = visited
     }
@@ -41,21 +41,21 @@ package struct ReadTxn: Sendable {
         return run(txn, &next)
     }
 
-    private static func decide(
+    private static func evaluateComparisons(
         _ txn: Txn, _ view: KVView, _ decisions: inout [Bool], _ visited: inout Int
     ) throws(Refusal) {
         for compare in txn.compares { visited += view.tree.visits(compare) }
-        guard visited <= StateMachine.visitedMax else { throw .tooManyOperations }
+        guard visited <= StateMachine.visitedRecordsMax else { throw .tooManyOperations }
         let succeeded = txn.compares.allSatisfy { view.tree.satisfies($0) }
         decisions.append(succeeded)
         for op in succeeded ? txn.success : txn.failure {
             switch op {
-            case .txn(let nested): try decide(nested, view, &decisions, &visited)
+            case .txn(let nested): try evaluateComparisons(nested, view, &decisions, &visited)
             case .range(let request): visited += view.visits(request)
             case .put, .delete: continue
             }
         }
-        guard visited <= StateMachine.visitedMax else { throw .tooManyOperations }
+        guard visited <= StateMachine.visitedRecordsMax else { throw .tooManyOperations }
     }
 
     private func run(_ txn: Txn, _ decisions: inout ArraySlice<Bool>) -> TxnResult {

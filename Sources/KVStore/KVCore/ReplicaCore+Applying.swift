@@ -7,7 +7,7 @@ import Raft
 package struct Execution: Sendable {
     let number: UInt64
     let state: StateMachine
-    let entry: ReadEntry
+    let entry: DecodedEntry
 
     /// Applies the command, which may take long, on any thread. Pass the result to `ReplicaCore.executed`.
     package func run() -> Executed {
@@ -25,7 +25,7 @@ package struct Executed: Sendable {
 }
 
 /// Committed entries that are not applied yet. They share their bytes with the log, which keeps unapplied entries and
-/// has its own limit (`logBytesFullMax`).
+/// has its own limit (`logBytesHardMax`).
 struct CommittedEntries: Sendable {
     var entries: [Entry] = []
     /// The number of the `Execution` that is applying the first entry on another thread; nil if there is none.
@@ -57,21 +57,21 @@ extension ReplicaCore {
         for entry in committed.entries {
             guard appliedWork < max(1, limits.applyWorkMax) else { break }
             guard understands(entry) else { return committed.drop() }
-            let read = ReadEntry(entry), keys = state.work(read)
+            let decoded = DecodedEntry(entry), keys = state.estimatedWork(decoded)
             if keys > limits.applyKeysMax {
-                output.execution = Execution(number: committed.nextExecution(), state: state, entry: read)
+                output.execution = Execution(number: committed.nextExecution(), state: state, entry: decoded)
                 break
             }
             let noticesBefore = output.notices.count
-            let applied = state.apply(read)
-            note(applied, entry, isTick: read.isTick)
+            let applied = state.apply(decoded)
+            publish(applied, entry, isTick: decoded.isTick)
             appliedWork += 1 + keys + applied.events.count + output.notices.count - noticesBefore
             done += 1
             // Applying the entry may have triggered a state comparison that quarantined this replica.
             if isQuarantined { break }
         }
         committed.entries.removeFirst(min(done, committed.entries.count))
-        if done > 0 { endApplying(membersBefore) }
+        if done > 0 { finishApplying(membersBefore) }
     }
 
     /// Takes the result of an `Execution`. The result is dropped if the state was replaced in the meantime.
@@ -81,31 +81,31 @@ extension ReplicaCore {
         committed.execution = nil
         committed.entries.removeFirst()
         state = done.state
-        note(done.applied, entry)
-        endApplying(membersBefore)
+        publish(done.applied, entry)
+        finishApplying(membersBefore)
     }
 
     /// A deliberate bug for testing the simulator: accepts any result as the awaited one.
-    package mutating func executedBlindly(_ done: Executed) {
+    package mutating func executedWithoutCheck(_ done: Executed) {
         guard done.state.appliedIndex != state.appliedIndex else { return }
         executed(Executed(number: committed.execution ?? done.number, state: done.state, applied: done.applied))
     }
 
-    private mutating func note(_ applied: Applied, _ entry: Entry, isTick: Bool = false) {
-        reportState(after: entry, isTick: isTick)
-        changes.note(applied.events)
+    private mutating func publish(_ applied: Applied, _ entry: Entry, isTick: Bool = false) {
+        reportStateHash(after: entry, isTick: isTick)
+        changes.record(applied.events)
         if entry.kind == .configuration { output.hasNewMembers = true }
-        if !applied.events.isEmpty { output.notices += hub.notices(state.revision, applied.events) }
-        if let id = applied.id { settle(id, applied.outcome) }
+        if !applied.events.isEmpty { output.notices += watchHub.notices(state.revision, applied.events) }
+        if let id = applied.id { complete(id, applied.outcome) }
     }
 
-    private mutating func endApplying(_ membersBefore: [PeerID: Member]) {
+    private mutating func finishApplying(_ membersBefore: [PeerID: Member]) {
         raft.applied(to: state.appliedIndex)
         output.hasNewState = true
         if state.members != membersBefore {
             output.hasNewMembers = true
-            tellWitness()
+            sendDirectoryToWitness()
         }
-        grantReads()
+        releaseAppliedReads()
     }
 }

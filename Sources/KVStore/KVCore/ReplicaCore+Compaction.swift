@@ -24,8 +24,8 @@ extension ReplicaCore {
     package mutating func stateDurable(at index: LogIndex) {
         raft.snapshotSaved(at: index)
         let isLarge = raft.logBytes > limits.logBytesMax
-        let kept = isLarge ? min(limits.logTailEntries, Self.shortTailEntries) : limits.logTailEntries
-        let tail = heldTail(LogIndex(index.rawValue > kept ? index.rawValue - kept : 0))
+        let tailLength = isLarge ? min(limits.logTailEntries, Self.shortTailEntries) : limits.logTailEntries
+        let tail = applyLogHolds(LogIndex(index.rawValue > tailLength ? index.rawValue - tailLength : 0))
         guard isLarge || tail.distance(after: raft.compactIndex) >= limits.logTailEntries else { return }
         let before = raft.compactIndex
         let after = raft.compact(to: tail)
@@ -33,22 +33,22 @@ extension ReplicaCore {
     }
 
     /// Returns `tail`, lowered to the oldest index that a hold protects. Also updates the holds and drops expired ones.
-    private mutating func heldTail(_ tail: LogIndex) -> LogIndex {
-        guard !holds.isEmpty else { return tail }
+    private mutating func applyLogHolds(_ tail: LogIndex) -> LogIndex {
+        guard !logHolds.isEmpty else { return tail }
         guard raft.logBytes <= limits.logBytesHeldMax else {
-            holds = []
+            logHolds = []
             return tail
         }
         let followers = raft.followers
-        holds = holds.compactMap { hold in
-            followers.first { $0.id == hold.peer }.flatMap { follow(hold, has: $0.match, tail) }
+        logHolds = logHolds.compactMap { hold in
+            followers.first { $0.id == hold.peer }.flatMap { advanced(hold, to: $0.match, tail: tail) }
         }
-        return holds.reduce(tail) { min($0, $1.index) }
+        return logHolds.reduce(tail) { min($0, $1.index) }
     }
 
     /// Advances the hold on the log to the peer's progress. Returns nil once the peer has caught up or has stopped
     /// making progress.
-    private func follow(_ hold: LogHold, has match: LogIndex, _ tail: LogIndex) -> LogHold? {
+    private func advanced(_ hold: LogHold, to match: LogIndex, tail: LogIndex) -> LogHold? {
         var hold = hold
         guard let until = hold.until else { return hold }
         if match > hold.index {
@@ -61,15 +61,15 @@ extension ReplicaCore {
     }
 
     mutating func hold(for peer: PeerID, after index: LogIndex) {
-        release(peer)
-        holds.append(LogHold(peer: peer, index: index))
+        releaseLogHold(peer)
+        logHolds.append(LogHold(peer: peer, index: index))
     }
 
     /// Starts the hold's timeout, after the whole snapshot has been sent.
-    mutating func limitHold(for peer: PeerID) {
-        guard let i = holds.firstIndex(where: { $0.peer == peer }) else { return }
-        holds[i].until = now + Self.holdMillisecondsMax
+    mutating func startHoldTimeout(for peer: PeerID) {
+        guard let i = logHolds.firstIndex(where: { $0.peer == peer }) else { return }
+        logHolds[i].until = now + Self.holdMillisecondsMax
     }
 
-    mutating func release(_ peer: PeerID) { holds.removeAll { $0.peer == peer } }
+    mutating func releaseLogHold(_ peer: PeerID) { logHolds.removeAll { $0.peer == peer } }
 }

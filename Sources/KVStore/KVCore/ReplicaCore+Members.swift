@@ -8,7 +8,7 @@ package enum MemberChangeAnswer: Hashable, Sendable {
     /// This replica leads and has started the change.
     case begun
     /// The request was forwarded to the leader.
-    case passedOn
+    case forwarded
     /// Ask again a little later.
     case busy
     case noLeader
@@ -21,7 +21,7 @@ extension ReplicaCore {
         guard raft.isLeader else {
             guard let leader = raft.leader else { return .noLeader }
             output.messages.append(Envelope(to: leader, .change(change)))
-            return .passedOn
+            return .forwarded
         }
         if case .transfer(let peer) = change { return transfer(to: peer) }
         guard let target = target(of: change) else { return .impossible }
@@ -50,10 +50,10 @@ extension ReplicaCore {
     /// Returns the earlier IDs of the same member, found by its name and address. They exist when a machine lost its
     /// disk and was added again.
     package func replaced(by peer: PeerID) -> [PeerID] {
-        let known = members
-        guard let here = known.first(where: { $0.id == peer }) else { return [] }
-        return known.filter { other in
-            other.id != peer && other.name == here.name && other.host == here.host && other.port == here.port
+        let allMembers = members
+        guard let member = allMembers.first(where: { $0.id == peer }) else { return [] }
+        return allMembers.filter { other in
+            other.id != peer && other.name == member.name && other.host == member.host && other.port == member.port
         }.map(\.id)
     }
 

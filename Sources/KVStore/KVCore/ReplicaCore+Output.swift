@@ -5,7 +5,7 @@ import Raft
 extension ReplicaCore {
     /// The work to do now; nil when there is none. Call it until it returns nil after every batch of inputs.
     package mutating func takeOutput() -> ReplicaOutput? {
-        guard versions.fault == nil else { return nil }
+        guard versionAgreement.fault == nil else { return nil }
         appliedWork = 0
         dispatchProposals()
         dispatchReads()
@@ -26,7 +26,7 @@ extension ReplicaCore {
         for message in ready.messages { send(message) }
         if let save = ready.save { submit(save) }
         committed.entries += ready.committed
-        for read in ready.reads { answered(read) }
+        for read in ready.reads { handleReadResult(read) }
         if ready.leadership != nil { leadershipChanged() }
     }
 
@@ -36,8 +36,8 @@ extension ReplicaCore {
     }
 
     private mutating func submit(_ save: Save) {
-        output.save = ReplicaSave(raft: save, state: save.snapshot == nil ? nil : staged)
-        if save.snapshot != nil { installing = save.id }
+        output.save = ReplicaSave(raft: save, state: save.snapshot == nil ? nil : stagedState)
+        if save.snapshot != nil { installSaveID = save.id }
     }
 
     private mutating func leadershipChanged() {
@@ -47,45 +47,45 @@ extension ReplicaCore {
         } else {
             leaderlessSince = nil
         }
-        duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
-        agreement.forgetReports()
-        versions.forget()
-        shortage.forget(at: now)
-        troubles.forget()
-        redispatch()
+        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        stateAgreement.forgetReports()
+        versionAgreement.forget()
+        diskShortage.forget(at: now)
+        troubleReports.forget()
+        requeueAfterLeaderChange()
         // Until a peer reports a state hash, assume that it is still loading its state.
         raft.peersWithoutState = raft.isLeader ? Set(raft.configuration.peers) : []
-        if !raft.isLeader { endSenders() }
+        if !raft.isLeader { cancelSnapshotTransfers() }
     }
 
     /// Reports the role. The replica acts as leader only once it has applied the first entry of its own term.
     private mutating func reportActingRole() {
         let leadership = raft.leadership
-        var news = ActingRole.following(leader: leadership.leader == id ? nil : leadership.leader)
+        var role = ActingRole.following(leader: leadership.leader == id ? nil : leadership.leader)
         if leadership.role == .leader, let start = leadership.termStart, state.appliedIndex >= start {
-            news = .leading(fence: leadership.term)
+            role = .leading(fence: leadership.term)
         }
-        guard news != reported else { return }
-        reported = news
-        output.leadership = news
+        guard role != reportedRole else { return }
+        reportedRole = role
+        output.leadership = role
     }
 
     /// Switches to the received state, once its snapshot is durable.
-    mutating func adoptInstalled() {
-        installing = nil
+    mutating func adoptInstalledState() {
+        installSaveID = nil
         committed.drop()
-        guard let state = staged else { return }
-        staged = nil
+        guard let state = stagedState else { return }
+        stagedState = nil
         self.state = state
         self.state.window.limit(revisions: limits.windowRevisionsMax, bytes: limits.windowBytesMax)
         statesInstalled += 1
-        agreement.begin()
-        toldState = state.appliedIndex
-        if let told = toldMembers, told.index < state.appliedIndex { toldMembers = nil }
-        output.notices += hub.reset()
+        stateAgreement.reset()
+        indexHandedToDatabase = state.appliedIndex
+        if let directory = reportedMembers, directory.index < state.appliedIndex { reportedMembers = nil }
+        output.notices += watchHub.reset()
         output.hasNewState = true
         output.hasNewMembers = true
-        settleFromSession()
-        grantReads()
+        completeFromSession()
+        releaseAppliedReads()
     }
 }

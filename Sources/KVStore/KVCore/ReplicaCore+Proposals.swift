@@ -5,7 +5,7 @@
 import Raft
 
 /// The progress of a proposal: waiting, appended or forwarded.
-enum ProposalPlace: Hashable, Sendable {
+enum ProposalStage: Hashable, Sendable {
     case waiting
     case appended(Term)
     /// Forwarded to the leader of this term, at this time.
@@ -18,12 +18,12 @@ struct PendingProposal: Sendable {
     /// The callers that wait for the outcome. A batch of keep-alives has several.
     var waiters: [Ticket]
     /// A background task of the leader; it is abandoned when leadership changes.
-    var isDuty = false
+    var isLeaderTask = false
     /// When the proposal was made.
     var since: Int64
-    var place = ProposalPlace.waiting
+    var stage = ProposalStage.waiting
     /// Whether a copy was ever appended or forwarded. If so, a failure is reported as `.unknownOutcome`.
-    var wasSent = false
+    var wasEverSent = false
     /// The earliest time to resend the proposal after the leader refused it.
     var notBefore: Int64 = 0
 }
@@ -40,7 +40,7 @@ struct ProposalTable: Sendable {
     /// Serials in `.waiting`, in order.
     var queue: [UInt64] = []
     /// The progress of the proposal that opens the session.
-    var openSince: ProposalPlace = .waiting
+    var openStage: ProposalStage = .waiting
     /// The earliest time to try again after opening the session was refused, because the session table was full.
     var openNotBefore: Int64 = 0
     var keepAlives: [(ticket: Ticket, lease: LeaseID)] = []
@@ -64,20 +64,20 @@ struct ProposalTable: Sendable {
         return ProposalID(client: client, serial: serial, settledBelow: lowest)
     }
 
-    mutating func opened() { isOpen = true }
+    mutating func markOpen() { isOpen = true }
 
     /// Continues under a new client ID after the session has expired, and queues the pending proposals again. That is
     /// safe: executed proposals are already settled, and the pending ones can no longer be executed under the old ID.
     mutating func renew() {
         client = ClientID(rawValue: mix64(client.rawValue))
         isOpen = false
-        openSince = .waiting
+        openStage = .waiting
         for serial in pending.keys.sorted() { requeue(serial) }
     }
 
     mutating func requeue(_ serial: UInt64) {
-        guard let place = pending[serial]?.place, place != .waiting else { return }
-        pending[serial]?.place = .waiting
+        guard let stage = pending[serial]?.stage, stage != .waiting else { return }
+        pending[serial]?.stage = .waiting
         queue.append(serial)
     }
 }
@@ -88,7 +88,7 @@ extension ReplicaCore {
     package mutating func propose(_ ticket: Ticket, _ command: Command, fence: Term? = nil) {
         guard !raft.settings.isWitness else { return fail(ticket, .noLeader) }
         guard proposals.count < limits.pendingMax else { return fail(ticket, .overloaded) }
-        if refusesGrowth, command.grows { return fail(ticket, .noSpace) }
+        if refusesGrowth, command.mayGrowState { return fail(ticket, .noSpace) }
         proposals.add(PendingProposal(command: command, fence: fence, waiters: [ticket], since: now))
     }
 
@@ -100,12 +100,12 @@ extension ReplicaCore {
         proposals.keepAlives.append((ticket, lease))
     }
 
-    mutating func proposeDuty(_ command: Command) {
-        proposals.add(PendingProposal(command: command, fence: raft.term, waiters: [], isDuty: true, since: now))
+    mutating func proposeLeaderTask(_ command: Command) {
+        proposals.add(PendingProposal(command: command, fence: raft.term, waiters: [], isLeaderTask: true, since: now))
     }
 
-    func isDutyPending(_ isSame: (Command) -> Bool) -> Bool {
-        proposals.pending.values.contains { $0.isDuty && isSame($0.command) }
+    func isLeaderTaskPending(_ matches: (Command) -> Bool) -> Bool {
+        proposals.pending.values.contains { $0.isLeaderTask && matches($0.command) }
     }
 
     private mutating func fail(_ ticket: Ticket, _ failure: ReplicaFailure) {
@@ -114,37 +114,43 @@ extension ReplicaCore {
 
     private mutating func finish(_ serial: UInt64, _ result: Result<Outcome, ReplicaFailure>) {
         guard let proposal = proposals.pending.removeValue(forKey: serial) else { return }
-        guard case .keepAlive = proposal.command, case .success(.kept(let rest)) = result,
-            rest.count == proposal.waiters.count
+        guard case .keepAlive = proposal.command, case .success(.kept(let lifetimes)) = result,
+            lifetimes.count == proposal.waiters.count
         else {
             for ticket in proposal.waiters { output.outcomes.append((ticket, result)) }
             return
         }
-        for (ticket, left) in zip(proposal.waiters, rest) { output.outcomes.append((ticket, .success(.kept([left])))) }
+        for (ticket, lifetime) in zip(proposal.waiters, lifetimes) { output.outcomes.append((ticket, .success(.kept([lifetime])))) }
     }
 }
 
 // MARK: Sending
 
 extension ReplicaCore {
+    /// The size and the number of proposals at which a message of forwarded proposals is full.
+    private static var forwardBytesMax: Int { 1 << 20 }
+    private static var forwardCountMax: Int { 1024 }
+    /// The leader accepts a forwarded proposal that exceeds `proposalBytesMax` by this much.
+    private static var forwardedSlackBytes: Int { 64 }
+
     /// Appends waiting proposals, or forwards them to the leader. While this leader suspects that it was deposed, it
     /// holds them back, so that they can still go to the successor or fail as never appended.
     mutating func dispatchProposals() {
-        gatherKeepAlives()
-        guard !raft.isInDoubt else { return }
+        batchKeepAlives()
+        guard !raft.mayBeDeposed else { return }
         appendIncoming()
         guard !proposals.queue.isEmpty || !proposals.isOpen, let leader = raft.leader else { return }
         guard proposals.isOpen else {
-            if leader == id { makeRoomForSession() }
+            if leader == id { appendSessionExpiries() }
             if !proposals.queue.isEmpty || leader == id { openSession(leader) }
             return
         }
         let serials = proposals.queue
         proposals.queue = []
-        if leader == id { appendHere(serials) } else { forward(serials, to: leader) }
+        if leader == id { appendLocally(serials) } else { forward(serials, to: leader) }
     }
 
-    private mutating func gatherKeepAlives() {
+    private mutating func batchKeepAlives() {
         guard !proposals.keepAlives.isEmpty else { return }
         let gathered = proposals.keepAlives
         proposals.keepAlives = []
@@ -158,71 +164,74 @@ extension ReplicaCore {
     }
 
     /// Appends the proposals that end idle sessions. They need no session themselves, and make room to open one.
-    private mutating func makeRoomForSession() {
+    private mutating func appendSessionExpiries() {
         let serials = proposals.queue.filter {
             if case .expireSessions? = proposals.pending[$0]?.command { true } else { false }
         }
         guard !serials.isEmpty else { return }
         proposals.queue.removeAll { serials.contains($0) }
-        appendHere(serials)
+        appendLocally(serials)
     }
+
+    /// The request to open a session is resent sooner than other proposals, because they all wait for it.
+    private var openSessionResendMilliseconds: Int64 { limits.resendMilliseconds / 4 }
 
     private mutating func openSession(_ leader: PeerID) {
         guard proposals.openNotBefore <= now else { return }
-        switch proposals.openSince {
+        switch proposals.openStage {
         case .appended(let term) where term == raft.term: return
-        case .forwarded(let peer, _, let at) where peer == leader && now - at < limits.resendMilliseconds / 4: return
+        case .forwarded(let peer, _, let at) where peer == leader && now - at < openSessionResendMilliseconds: return
         default: break
         }
         let serial = ProposalTable.openSerial
         let data = encode(ProposalID(client: proposals.client, serial: serial, settledBelow: 0), .openSession)
         if leader == id {
-            if append(data, fence: nil) == nil { proposals.openSince = .appended(raft.term) }
+            if append(data, fence: nil) == nil { proposals.openStage = .appended(raft.term) }
         } else {
             let forwarded = ForwardedProposal(serial: serial, fence: nil, data: data)
             output.messages.append(Envelope(to: leader, .propose([forwarded])))
-            proposals.openSince = .forwarded(leader, in: raft.term, at: now)
+            proposals.openStage = .forwarded(leader, in: raft.term, at: now)
         }
     }
 
-    /// Timestamps an encoded proposal and appends it to the log. Returns nil on success. `raise` is the lowest format
-    /// version that the entry needs.
-    private mutating func append(_ data: [UInt8], fence: Term?, raise: UInt8 = 0) -> ProposeRefusal? {
+    /// Timestamps an encoded proposal and appends it to the log. Returns nil on success. `minimumVersion` is the lowest
+    /// format version that the entry needs.
+    private mutating func append(_ data: [UInt8], fence: Term?, minimumVersion: UInt8 = 0) -> ProposeRefusal? {
         // An entry needs log time and version from the state.
-        guard !awaitsState else { return .transferring }
+        guard !isLoadingState else { return .transferring }
         // The state database is far behind, and the log cannot be compacted until it has caught up.
-        guard raft.logBytes <= limits.logBytesFullMax else { return .overloaded }
-        duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        guard raft.logBytes <= limits.logBytesHardMax else { return .overloaded }
+        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         let entry = EntryFormat.entry(
-            logTime: duties.stamp(state.logTime, now: now), proposal: data, version: max(state.clusterVersion, raise))
+            logTime: leaderTasks.currentLogTime(state.logTime, now: now), proposal: data, version: max(state.clusterVersion, minimumVersion))
         do throws(ProposeRefusal) {
             _ = try raft.propose([Raft.Proposal(entry, fence: fence)])
             return nil
         } catch { return error }
     }
 
-    private mutating func appendHere(_ serials: [UInt64]) {
-        var later: [UInt64] = []
+    private mutating func appendLocally(_ serials: [UInt64]) {
+        var deferred: [UInt64] = []
         for serial in serials {
             guard let proposal = proposals.pending[serial] else { continue }
-            guard proposal.notBefore <= now else { later.append(serial); continue }
+            guard proposal.notBefore <= now else { deferred.append(serial); continue }
             let data = encode(proposals.id(of: serial), proposal.command)
             if data.count > limits.proposalBytesMax { refuse(serial, .tooLarge(bytes: data.count)); continue }
-            switch append(data, fence: proposal.fence, raise: proposal.command.version) {
+            switch append(data, fence: proposal.fence, minimumVersion: proposal.command.version) {
             case nil:
-                proposals.pending[serial]?.place = .appended(raft.term)
-                proposals.pending[serial]?.wasSent = true
-            case .notLeader, .transferring: later.append(serial)
+                proposals.pending[serial]?.stage = .appended(raft.term)
+                proposals.pending[serial]?.wasEverSent = true
+            case .notLeader, .transferring: deferred.append(serial)
             case .tooLarge(let bytes): refuse(serial, .tooLarge(bytes: bytes))
             case .overloaded: refuse(serial, .overloaded)
             }
         }
-        proposals.queue += later
+        proposals.queue += deferred
     }
 
     /// Fails a proposal that could not be appended. If an earlier copy was sent, the outcome is unknown instead.
     private mutating func refuse(_ serial: UInt64, _ failure: ReplicaFailure) {
-        finish(serial, .failure(proposals.pending[serial]?.wasSent == true ? .unknownOutcome : failure))
+        finish(serial, .failure(proposals.pending[serial]?.wasEverSent == true ? .unknownOutcome : failure))
     }
 
     /// Forwards proposals to the leader, in messages of a bounded size.
@@ -232,14 +241,14 @@ extension ReplicaCore {
         for serial in serials {
             guard let proposal = proposals.pending[serial] else { continue }
             guard proposal.notBefore <= now else { proposals.queue.append(serial); continue }
-            if proposal.isDuty { finish(serial, .failure(.noLeader)); continue }
+            if proposal.isLeaderTask { finish(serial, .failure(.noLeader)); continue }
             let data = encode(proposals.id(of: serial), proposal.command)
             if data.count > limits.proposalBytesMax { refuse(serial, .tooLarge(bytes: data.count)); continue }
-            proposals.pending[serial]?.place = .forwarded(leader, in: raft.term, at: now)
-            proposals.pending[serial]?.wasSent = true
+            proposals.pending[serial]?.stage = .forwarded(leader, in: raft.term, at: now)
+            proposals.pending[serial]?.wasEverSent = true
             batch.append(ForwardedProposal(serial: serial, fence: proposal.fence, data: data))
             bytes += data.count
-            guard bytes > 1 << 20 || batch.count >= 1024 else { continue }
+            guard bytes > Self.forwardBytesMax || batch.count >= Self.forwardCountMax else { continue }
             output.messages.append(Envelope(to: leader, .propose(batch)))
             batch = []
             bytes = 0
@@ -249,16 +258,16 @@ extension ReplicaCore {
 
     /// Handles proposals from a peer that believes this replica is the leader.
     mutating func receiveForwarded(_ list: [ForwardedProposal], from peer: PeerID) {
-        guard incoming.reduce(list.count, { $0 + $1.list.count }) <= limits.pendingMax else {
+        guard incomingProposals.reduce(list.count, { $0 + $1.list.count }) <= limits.pendingMax else {
             return output.messages.append(Envelope(to: peer, .proposeRefused(list.map(\.serial))))
         }
-        incoming.append((peer, list))
+        incomingProposals.append((peer, list))
     }
 
     private mutating func appendIncoming() {
-        guard !incoming.isEmpty else { return }
-        let batches = incoming
-        incoming = []
+        guard !incomingProposals.isEmpty else { return }
+        let batches = incomingProposals
+        incomingProposals = []
         for batch in batches { append(batch.list, from: batch.peer) }
     }
 
@@ -266,9 +275,9 @@ extension ReplicaCore {
     /// because the follower has already done that.
     private mutating func append(_ list: [ForwardedProposal], from peer: PeerID) {
         var refused: [UInt64] = []
-        for one in list {
-            let fits = one.data.count <= limits.proposalBytesMax + 64
-            if !fits || append(one.data, fence: one.fence) != nil { refused.append(one.serial) }
+        for proposal in list {
+            let fits = proposal.data.count <= limits.proposalBytesMax + Self.forwardedSlackBytes
+            if !fits || append(proposal.data, fence: proposal.fence) != nil { refused.append(proposal.serial) }
         }
         if !refused.isEmpty { output.messages.append(Envelope(to: peer, .proposeRefused(refused))) }
     }
@@ -276,8 +285,8 @@ extension ReplicaCore {
     /// Handles forwarded proposals that the leader refused. They are sent again a tick later, possibly to a new leader.
     mutating func forwardRefused(_ serials: [UInt64]) {
         for serial in serials {
-            if serial == ProposalTable.openSerial { openLater(); continue }
-            guard case .forwarded? = proposals.pending[serial]?.place else { continue }
+            if serial == ProposalTable.openSerial { delayOpeningSession(); continue }
+            guard case .forwarded? = proposals.pending[serial]?.stage else { continue }
             proposals.pending[serial]?.notBefore = now + limits.tickMilliseconds
             proposals.requeue(serial)
         }
@@ -285,21 +294,22 @@ extension ReplicaCore {
 
     /// Delays the next attempt to open the session by one tick after the leader refused it, so that the two members do
     /// not retry in a tight loop.
-    private mutating func openLater() {
-        guard case .forwarded(let leader, let term, _) = proposals.openSince else { return }
-        let asked = now - limits.resendMilliseconds / 4 + limits.tickMilliseconds
-        proposals.openSince = .forwarded(leader, in: term, at: asked)
+    private mutating func delayOpeningSession() {
+        guard case .forwarded(let leader, let term, _) = proposals.openStage else { return }
+        let backdated = now - openSessionResendMilliseconds + limits.tickMilliseconds
+        proposals.openStage = .forwarded(leader, in: term, at: backdated)
     }
 
-    /// After a leader change, resends pending proposals to the new leader. The old leader's duties are dropped.
-    mutating func redispatch() {
+    /// After a leader change, resends pending proposals to the new leader. The old leader's background tasks are
+    /// dropped.
+    mutating func requeueAfterLeaderChange() {
         proposals.nextExpiry = .min
-        if case .forwarded(_, let term, _) = proposals.openSince, term != raft.term { proposals.openSince = .waiting }
+        if case .forwarded(_, let term, _) = proposals.openStage, term != raft.term { proposals.openStage = .waiting }
         for serial in proposals.pending.keys.sorted() {
             guard let proposal = proposals.pending[serial] else { continue }
-            if proposal.isDuty, proposal.fence != raft.term { proposals.pending.removeValue(forKey: serial); continue }
-            if case .appended(let term) = proposal.place, term == raft.term, raft.isLeader { continue }
-            if case .forwarded(let peer, let term, _) = proposal.place, term == raft.term, peer == raft.leader {
+            if proposal.isLeaderTask, proposal.fence != raft.term { proposals.pending.removeValue(forKey: serial); continue }
+            if case .appended(let term) = proposal.stage, term == raft.term, raft.isLeader { continue }
+            if case .forwarded(let peer, let term, _) = proposal.stage, term == raft.term, peer == raft.leader {
                 continue
             }
             proposals.requeue(serial)
@@ -311,9 +321,9 @@ extension ReplicaCore {
 
 extension ReplicaCore {
     /// Reports the outcome of an applied proposal to its callers, if this replica proposed it.
-    mutating func settle(_ id: ProposalID, _ outcome: Outcome) {
+    mutating func complete(_ id: ProposalID, _ outcome: Outcome) {
         guard id.client == proposals.client else { return }
-        if id.serial == ProposalTable.openSerial { return settleOpening(outcome) }
+        if id.serial == ProposalTable.openSerial { return handleOpenSessionOutcome(outcome) }
         switch outcome {
         case .refused(.sessionExpired): proposals.renew()
         case .refused(.serialTooOld): finish(id.serial, .failure(.unknownOutcome))
@@ -322,20 +332,20 @@ extension ReplicaCore {
         }
     }
 
-    private mutating func settleOpening(_ outcome: Outcome) {
-        if case .done = outcome { return proposals.opened() }
-        proposals.openSince = .waiting
+    private mutating func handleOpenSessionOutcome(_ outcome: Outcome) {
+        if case .done = outcome { return proposals.markOpen() }
+        proposals.openStage = .waiting
         proposals.openNotBefore = now + limits.resendMilliseconds
     }
 
     /// Settles pending proposals after a snapshot replaced the state. Their entries were never applied here, but the
     /// snapshot has their outcomes in this client's session.
-    mutating func settleFromSession() {
+    mutating func completeFromSession() {
         guard let session = state.sessions[proposals.client] else { return renewAfterSnapshot() }
-        proposals.opened()
+        proposals.markOpen()
         for serial in proposals.pending.keys.sorted() {
             if let outcome = session.outcomes[serial] {
-                settle(ProposalID(client: proposals.client, serial: serial, settledBelow: 0), outcome)
+                complete(ProposalID(client: proposals.client, serial: serial, settledBelow: 0), outcome)
             } else if serial < session.floor {
                 finish(serial, .failure(.unknownOutcome))
             }
@@ -345,7 +355,7 @@ extension ReplicaCore {
     /// Starts a new session if the snapshot does not have this client's. The outcomes were lost with the session, so
     /// proposals that were already sent fail as unknown.
     private mutating func renewAfterSnapshot() {
-        for serial in proposals.pending.keys.sorted() where proposals.pending[serial]?.wasSent == true {
+        for serial in proposals.pending.keys.sorted() where proposals.pending[serial]?.wasEverSent == true {
             finish(serial, .failure(.unknownOutcome))
         }
         proposals.renew()
@@ -354,36 +364,36 @@ extension ReplicaCore {
     /// Gives up proposals that waited too long, and resends forwarded ones that got no answer.
     mutating func expireProposals() {
         guard !proposals.pending.isEmpty, now >= proposals.nextExpiry else { return }
-        var late: [UInt64] = []
+        var overdue: [UInt64] = []
         // A proposal that is added or sent from now on cannot be due before this time.
-        var next = now + min(patience, limits.resendMilliseconds)
+        var next = now + min(requestTimeout, limits.resendMilliseconds)
         for (serial, proposal) in proposals.pending {
-            var due = proposal.since + patience
-            if case .forwarded(_, _, let at) = proposal.place { due = min(due, at + limits.resendMilliseconds) }
-            if due <= now { late.append(serial) } else { next = min(next, due) }
+            var due = proposal.since + requestTimeout
+            if case .forwarded(_, _, let at) = proposal.stage { due = min(due, at + limits.resendMilliseconds) }
+            if due <= now { overdue.append(serial) } else { next = min(next, due) }
         }
         proposals.nextExpiry = next
-        for serial in late.sorted() { expire(serial) }
+        for serial in overdue.sorted() { expire(serial) }
     }
 
     /// How long a proposal waits for its outcome, with and without a leader.
-    private var patience: Int64 {
-        min(limits.answerMilliseconds, raft.leader == nil ? limits.holdMilliseconds : .max)
+    private var requestTimeout: Int64 {
+        min(limits.requestTimeoutMilliseconds, raft.leader == nil ? limits.holdMilliseconds : .max)
     }
 
     private mutating func expire(_ serial: UInt64) {
         guard let proposal = proposals.pending[serial] else { return }
-        if now - proposal.since >= patience {
-            return finish(serial, .failure(proposal.wasSent ? .unknownOutcome : .noLeader))
+        if now - proposal.since >= requestTimeout {
+            return finish(serial, .failure(proposal.wasEverSent ? .unknownOutcome : .noLeader))
         }
         proposals.requeue(serial)
     }
 
     /// Fails all pending proposals and reads, because the replica is shutting down.
     package mutating func failAll() {
-        gatherKeepAlives()
+        batchKeepAlives()
         for serial in proposals.pending.keys.sorted() {
-            finish(serial, .failure(proposals.pending[serial]?.wasSent == true ? .unknownOutcome : .stopped))
+            finish(serial, .failure(proposals.pending[serial]?.wasEverSent == true ? .unknownOutcome : .stopped))
         }
         failReads(.stopped)
     }
@@ -400,9 +410,9 @@ extension Command {
     }
 
     /// Whether the command may grow the state.
-    var grows: Bool {
+    var mayGrowState: Bool {
         switch self {
-        case .txn(let txn), .authorizedTxn(let txn, _): txn.grows
+        case .txn(let txn), .authorizedTxn(let txn, _): txn.mayGrowState
         case .grantLease: true
         default: false
         }
@@ -410,11 +420,11 @@ extension Command {
 }
 
 extension Txn {
-    var grows: Bool {
+    var mayGrowState: Bool {
         (success + failure).contains { op in
             switch op {
             case .put: true
-            case .txn(let nested): nested.grows
+            case .txn(let nested): nested.mayGrowState
             case .range, .delete: false
             }
         }

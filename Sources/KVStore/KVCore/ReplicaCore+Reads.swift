@@ -2,15 +2,16 @@
 // has reached that index. A read writes nothing, so it is always safe to abandon.
 import Raft
 
+/// The pending reads of a replica. Each passes through `unsent`, `requested` and `confirmed`.
 struct ReadTable: Sendable {
     struct Waiting: Sendable {
         var ticket: Ticket
         var since: Int64
     }
     /// Reads whose ReadIndex request has not been sent yet.
-    var gathered: [Waiting] = []
+    var unsent: [Waiting] = []
     /// The reads that wait for the response to their ReadIndex request.
-    var asked: [ReadID: [Waiting]] = [:]
+    var requested: [ReadID: [Waiting]] = [:]
     /// The reads that were confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
     var lastID: UInt64 = 0
@@ -20,30 +21,31 @@ struct ReadTable: Sendable {
     private var oldest = Int64.max
 
     mutating func add(_ waiting: Waiting) {
-        gathered.append(waiting)
+        unsent.append(waiting)
         count += 1
         oldest = min(oldest, waiting.since)
     }
 
-    /// Removes and returns the reads that began at or before `bound`.
-    mutating func takeLate(_ bound: Int64) -> [Waiting] {
-        guard count > 0, oldest <= bound else { return [] }
-        var late: [Waiting] = []
-        oldest = Self.sift(&gathered, bound, &late)
-        for id in asked.keys.sorted() {
-            guard var waiting = asked[id] else { continue }
-            oldest = min(oldest, Self.sift(&waiting, bound, &late))
-            asked[id] = waiting
+    /// Removes and returns the reads that began at or before `cutoff`.
+    mutating func takeExpired(_ cutoff: Int64) -> [Waiting] {
+        guard count > 0, oldest <= cutoff else { return [] }
+        var expired: [Waiting] = []
+        oldest = Self.moveExpired(&unsent, cutoff, &expired)
+        for id in requested.keys.sorted() {
+            guard var waiting = requested[id] else { continue }
+            oldest = min(oldest, Self.moveExpired(&waiting, cutoff, &expired))
+            requested[id] = waiting
         }
-        for i in confirmed.indices { oldest = min(oldest, Self.sift(&confirmed[i].waiting, bound, &late)) }
-        count -= late.count
-        return late
+        for i in confirmed.indices { oldest = min(oldest, Self.moveExpired(&confirmed[i].waiting, cutoff, &expired)) }
+        count -= expired.count
+        return expired
     }
 
-    /// Moves the reads that began at or before `bound` to `late`. Returns the start time of the oldest remaining read.
-    private static func sift(_ list: inout [Waiting], _ bound: Int64, _ late: inout [Waiting]) -> Int64 {
-        late += list.filter { $0.since <= bound }
-        list.removeAll { $0.since <= bound }
+    /// Moves the reads that began at or before `cutoff` to `expired`. Returns the start time of the oldest remaining
+    /// read.
+    private static func moveExpired(_ list: inout [Waiting], _ cutoff: Int64, _ expired: inout [Waiting]) -> Int64 {
+        expired += list.filter { $0.since <= cutoff }
+        list.removeAll { $0.since <= cutoff }
         return list.reduce(.max) { min($0, $1.since) }
     }
 }
@@ -60,51 +62,51 @@ extension ReplicaCore {
     }
 
     mutating func dispatchReads() {
-        guard !reads.gathered.isEmpty, raft.leader != nil else { return }
+        guard !reads.unsent.isEmpty, raft.leader != nil else { return }
         let read = ReadID(reads.lastID + 1)
         do throws(ReadRefusal) {
             try raft.readIndex(read)
             reads.lastID = read.rawValue
-            reads.asked[read] = reads.gathered
-            reads.gathered = []
+            reads.requested[read] = reads.unsent
+            reads.unsent = []
         } catch {
-            // The reads stay in `gathered` for a later attempt: there is no leader, or too many reads are in progress.
+            // The reads stay in `unsent` for a later attempt: there is no leader, or too many reads are in progress.
             return
         }
     }
 
-    mutating func answered(_ result: ReadResult) {
-        guard let waiting = reads.asked.removeValue(forKey: result.id) else { return }
-        guard let index = result.index else { return reads.gathered += waiting }
-        if index <= state.appliedIndex, !lacksState { return grant(waiting) }
+    mutating func handleReadResult(_ result: ReadResult) {
+        guard let waiting = reads.requested.removeValue(forKey: result.id) else { return }
+        guard let index = result.index else { return reads.unsent += waiting }
+        if index <= state.appliedIndex, !lacksState { return releaseReads(waiting) }
         reads.confirmed.append((index, waiting))
     }
 
-    mutating func grantReads() {
+    mutating func releaseAppliedReads() {
         guard !reads.confirmed.isEmpty, !lacksState else { return }
         let index = state.appliedIndex
-        for read in reads.confirmed where read.index <= index { grant(read.waiting) }
+        for read in reads.confirmed where read.index <= index { releaseReads(read.waiting) }
         reads.confirmed.removeAll { $0.index <= index }
     }
 
-    private mutating func grant(_ waiting: [ReadTable.Waiting]) {
+    private mutating func releaseReads(_ waiting: [ReadTable.Waiting]) {
         reads.count -= waiting.count
-        for one in waiting { output.reads.append((one.ticket, nil)) }
+        for read in waiting { output.reads.append((read.ticket, nil)) }
     }
 
     /// Fails the reads that have waited too long.
     mutating func expireReads() {
-        let bound = now - (raft.leader == nil ? limits.holdMilliseconds : limits.answerMilliseconds)
-        for one in reads.takeLate(bound) { output.reads.append((one.ticket, .noLeader)) }
+        let cutoff = now - (raft.leader == nil ? limits.holdMilliseconds : limits.requestTimeoutMilliseconds)
+        for read in reads.takeExpired(cutoff) { output.reads.append((read.ticket, .noLeader)) }
     }
 
     mutating func failReads(_ failure: ReplicaFailure) {
         let all =
-            reads.gathered + reads.asked.keys.sorted().flatMap { reads.asked[$0] ?? [] }
+            reads.unsent + reads.requested.keys.sorted().flatMap { reads.requested[$0] ?? [] }
             + reads.confirmed.flatMap(\.waiting)
         let last = reads.lastID
         reads = ReadTable()
         reads.lastID = last
-        for one in all { output.reads.append((one.ticket, failure)) }
+        for read in all { output.reads.append((read.ticket, failure)) }
     }
 }

@@ -3,6 +3,7 @@
 // once that is on disk.
 import Raft
 
+/// An outgoing transfer. `chunk` is the last one sent, and is resent until the receiver asks for the next.
 struct SnapshotSender: Sendable {
     let peer: PeerID
     let transfer: UInt64
@@ -11,26 +12,27 @@ struct SnapshotSender: Sendable {
     let isRepair: Bool
     var chunk: SnapshotChunk
     var sentAt: Int64
-    var heardAt: Int64
+    var lastHeardAt: Int64
 }
 
+/// The incoming transfer. `next` is the sequence number of the expected chunk.
 struct SnapshotReceiver: Sendable {
     let peer: PeerID
     let transfer: UInt64
     var next: UInt64 = 0
     var sink: SnapshotSink
-    var heardAt: Int64
+    var lastHeardAt: Int64
 }
 
 extension StateMachine {
     /// The state that is sent to a witness: the applied index and term and the member directory, but no keys.
     package var withoutKeys: StateMachine {
-        var other = StateMachine()
-        other.appliedIndex = appliedIndex
-        other.appliedTerm = appliedTerm
-        other.members = members
-        other.hashMembers()
-        return other
+        var copy = StateMachine()
+        copy.appliedIndex = appliedIndex
+        copy.appliedTerm = appliedTerm
+        copy.members = members
+        copy.hashMembers()
+        return copy
     }
 }
 
@@ -40,114 +42,114 @@ extension ReplicaCore {
 
     /// Starts sending a snapshot. With `isRepair`, the receiver has the log but no state that it can trust.
     mutating func beginSnapshot(to peer: PeerID, isRepair: Bool = false) {
-        senders.removeAll { $0.peer == peer }
+        snapshotSenders.removeAll { $0.peer == peer }
         // A replica that joined recently may not have applied enough to know the members at its applied index.
         guard !lacksState, let configuration = raft.configuration(at: state.appliedIndex), !configuration.voters.isEmpty
         else {
             return raft.snapshotSent(to: peer, through: nil)
         }
-        lastTransfer &+= 1
+        lastTransferID &+= 1
         let metadata = SnapshotMetadata(
             index: state.appliedIndex, term: state.appliedTerm, configuration: configuration)
         var sender = SnapshotSender(
-            peer: peer, transfer: lastTransfer,
+            peer: peer, transfer: lastTransferID,
             source: SnapshotSource(
-                peer == raft.configuration.witness ? state.withoutKeys : state, pieceBytes: limits.snapshotPieceBytes),
+                peer == raft.configuration.witness ? state.withoutKeys : state, pieceBytes: limits.snapshotChunkBytes),
             metadata: metadata,
             isRepair: isRepair,
-            chunk: SnapshotChunk(transfer: lastTransfer, sequence: 0, data: []), sentAt: now, heardAt: now)
-        prepare(&sender, 0)
-        senders.append(sender)
+            chunk: SnapshotChunk(transfer: lastTransferID, sequence: 0, data: []), sentAt: now, lastHeardAt: now)
+        loadChunk(&sender, 0)
+        snapshotSenders.append(sender)
         if !isRepair { hold(for: peer, after: metadata.index) }
         output.messages.append(Envelope(to: peer, .snapshotChunk(sender.chunk)))
     }
 
-    private func prepare(_ sender: inout SnapshotSender, _ sequence: UInt64) {
+    private func loadChunk(_ sender: inout SnapshotSender, _ sequence: UInt64) {
         sender.chunk = SnapshotChunk(transfer: sender.transfer, sequence: sequence, data: sender.source.next())
         sender.chunk.isRepair = sender.isRepair
         guard sender.source.isDone else { return }
         sender.chunk.message = Message(from: id, to: sender.peer, term: raft.term, .installSnapshot(sender.metadata))
     }
 
-    /// Handles the receiver's answer: `next` is the piece that it wants, or nil if it gave up.
-    mutating func snapshotAnswered(_ transfer: UInt64, _ next: UInt64?, by peer: PeerID) {
-        guard let i = senders.firstIndex(where: { $0.transfer == transfer && $0.peer == peer }) else { return }
-        guard let next else { return endSender(i, succeeded: false) }
-        senders[i].heardAt = now
-        if next == senders[i].chunk.sequence &+ 1 {
-            if senders[i].chunk.message != nil { return endSender(i, succeeded: true) }
-            prepare(&senders[i], next)
-        } else if next != senders[i].chunk.sequence {
+    /// Handles the receiver's answer: `next` is the chunk that it wants, or nil if it gave up.
+    mutating func handleSnapshotAnswer(_ transfer: UInt64, _ next: UInt64?, by peer: PeerID) {
+        guard let i = snapshotSenders.firstIndex(where: { $0.transfer == transfer && $0.peer == peer }) else { return }
+        guard let next else { return finishSending(i, succeeded: false) }
+        snapshotSenders[i].lastHeardAt = now
+        if next == snapshotSenders[i].chunk.sequence &+ 1 {
+            if snapshotSenders[i].chunk.message != nil { return finishSending(i, succeeded: true) }
+            loadChunk(&snapshotSenders[i], next)
+        } else if next != snapshotSenders[i].chunk.sequence {
             return
         }
-        senders[i].sentAt = now
-        output.messages.append(Envelope(to: peer, .snapshotChunk(senders[i].chunk)))
+        snapshotSenders[i].sentAt = now
+        output.messages.append(Envelope(to: peer, .snapshotChunk(snapshotSenders[i].chunk)))
     }
 
-    private mutating func endSender(_ i: Int, succeeded: Bool) {
-        let sender = senders.remove(at: i)
+    private mutating func finishSending(_ i: Int, succeeded: Bool) {
+        let sender = snapshotSenders.remove(at: i)
         guard !sender.isRepair else { return }
         raft.snapshotSent(to: sender.peer, through: succeeded ? sender.metadata.index : nil)
-        if succeeded { limitHold(for: sender.peer) } else { release(sender.peer) }
+        if succeeded { startHoldTimeout(for: sender.peer) } else { releaseLogHold(sender.peer) }
     }
 
-    mutating func endSenders() {
-        senders = []
-        holds = []
+    mutating func cancelSnapshotTransfers() {
+        snapshotSenders = []
+        logHolds = []
     }
 
     /// Stops sending snapshots to followers that no longer need one, for example because an earlier snapshot arrived.
-    private mutating func endNeedlessSenders() {
-        guard senders.contains(where: { !$0.isRepair }) else { return }
+    private mutating func cancelUnneededTransfers() {
+        guard snapshotSenders.contains(where: { !$0.isRepair }) else { return }
         let waiting = raft.followers.filter { $0.state == .snapshot }.map(\.id)
-        let needless = senders.filter { !$0.isRepair && !waiting.contains($0.peer) }.map(\.peer)
-        senders.removeAll { needless.contains($0.peer) }
-        for peer in needless { limitHold(for: peer) }
+        let unneeded = snapshotSenders.filter { !$0.isRepair && !waiting.contains($0.peer) }.map(\.peer)
+        snapshotSenders.removeAll { unneeded.contains($0.peer) }
+        for peer in unneeded { startHoldTimeout(for: peer) }
     }
 
     mutating func tickSnapshots() {
-        endNeedlessSenders()
-        for peer in senders.filter({ now - $0.heardAt >= Self.snapshotGiveUpMilliseconds }).map(\.peer) {
-            if let i = senders.firstIndex(where: { $0.peer == peer }) { endSender(i, succeeded: false) }
+        cancelUnneededTransfers()
+        for peer in snapshotSenders.filter({ now - $0.lastHeardAt >= Self.snapshotGiveUpMilliseconds }).map(\.peer) {
+            if let i = snapshotSenders.firstIndex(where: { $0.peer == peer }) { finishSending(i, succeeded: false) }
         }
-        for i in senders.indices where now - senders[i].sentAt >= Self.snapshotResendMilliseconds {
-            senders[i].sentAt = now
-            output.messages.append(Envelope(to: senders[i].peer, .snapshotChunk(senders[i].chunk)))
+        for i in snapshotSenders.indices where now - snapshotSenders[i].sentAt >= Self.snapshotResendMilliseconds {
+            snapshotSenders[i].sentAt = now
+            output.messages.append(Envelope(to: snapshotSenders[i].peer, .snapshotChunk(snapshotSenders[i].chunk)))
         }
-        if let receiver, now - receiver.heardAt >= 2 * Self.snapshotGiveUpMilliseconds { self.receiver = nil }
+        if let snapshotReceiver, now - snapshotReceiver.lastHeardAt >= 2 * Self.snapshotGiveUpMilliseconds { self.snapshotReceiver = nil }
     }
 }
 
 extension ReplicaCore {
     mutating func receive(_ chunk: SnapshotChunk, from peer: PeerID) {
         // Ignore the chunk while this replica's own state is being loaded or installed. The sender repeats it.
-        guard installing == nil, staged == nil, !awaitsState else { return }
+        guard installSaveID == nil, stagedState == nil, !isLoadingState else { return }
         guard raft.leader == nil || raft.leader == peer else { return decline(chunk, peer) }
-        if chunk.sequence == 0, receiver?.transfer != chunk.transfer {
-            receiver = SnapshotReceiver(
+        if chunk.sequence == 0, snapshotReceiver?.transfer != chunk.transfer {
+            snapshotReceiver = SnapshotReceiver(
                 peer: peer, transfer: chunk.transfer, sink: SnapshotSink(bytesMax: limits.snapshotBytesMax),
-                heardAt: now)
+                lastHeardAt: now)
         }
-        guard var current = receiver, current.transfer == chunk.transfer, current.peer == peer else {
+        guard var current = snapshotReceiver, current.transfer == chunk.transfer, current.peer == peer else {
             return decline(chunk, peer)
         }
-        guard chunk.sequence == current.next else { return ask(current) }
-        do throws(DecodeError) { try current.sink.add(chunk.data) } catch { return refuse(chunk, peer) }
+        guard chunk.sequence == current.next else { return requestNextChunk(current) }
+        do throws(DecodeError) { try current.sink.add(chunk.data) } catch { return abortReceiving(chunk, peer) }
         current.next += 1
-        current.heardAt = now
-        receiver = current
-        ask(current)
-        if let message = chunk.message { complete(current, message, isRepair: chunk.isRepair) }
+        current.lastHeardAt = now
+        snapshotReceiver = current
+        requestNextChunk(current)
+        if let message = chunk.message { finishReceiving(current, message, isRepair: chunk.isRepair) }
     }
 
     /// Requests the next chunk from the sender.
-    private mutating func ask(_ receiver: SnapshotReceiver) {
+    private mutating func requestNextChunk(_ receiver: SnapshotReceiver) {
         output.messages.append(
             Envelope(to: receiver.peer, .snapshotAnswer(transfer: receiver.transfer, next: receiver.next)))
     }
 
-    private mutating func refuse(_ chunk: SnapshotChunk, _ peer: PeerID) {
-        receiver = nil
+    private mutating func abortReceiving(_ chunk: SnapshotChunk, _ peer: PeerID) {
+        snapshotReceiver = nil
         decline(chunk, peer)
     }
 
@@ -157,22 +159,22 @@ extension ReplicaCore {
     }
 
     /// Passes a completely received snapshot to Raft, which may still find that it is not needed.
-    private mutating func complete(_ receiver: SnapshotReceiver, _ message: Message, isRepair: Bool) {
-        self.receiver = nil
+    private mutating func finishReceiving(_ receiver: SnapshotReceiver, _ message: Message, isRepair: Bool) {
+        self.snapshotReceiver = nil
         guard case .installSnapshot(let metadata) = message.body, message.from == receiver.peer,
             !raft.isStranger(receiver.peer) || raft.leader == receiver.peer, let state = receiver.sink.finish(),
             state.counters.applied == metadata.id
         else { return }
-        noteVersion(of: state)
-        guard versions.fault == nil else { return }
+        checkVersion(of: state)
+        guard versionAgreement.fault == nil else { return }
         if isRepair {
-            if isQuarantined, raft.replaceState(with: metadata) { staged = state }
+            if isQuarantined, raft.replaceState(with: metadata) { stagedState = state }
             return
         }
         let before = raft.commitIndex
-        staged = state
+        stagedState = state
         raft.step(message)
         // Drop the received state if Raft did not start to install it.
-        if before >= metadata.index || raft.compactIndex != metadata.index { staged = nil }
+        if before >= metadata.index || raft.compactIndex != metadata.index { stagedState = nil }
     }
 }

@@ -5,34 +5,34 @@ import Raft
 
 extension ReplicaCore {
     /// Whether this replica has no state that it could serve, send or build upon.
-    var lacksState: Bool { awaitsState || isQuarantined }
+    var lacksState: Bool { isLoadingState || isQuarantined }
 
     /// Reports that the state has been loaded from disk. `configuration` lists the members at its applied index.
-    package mutating func stateRead(_ read: StateMachine, _ configuration: Configuration) {
-        guard awaitsState else { return }
-        awaitsState = false
-        noteVersion(of: read)
-        guard versions.fault == nil else { return }
-        state = read
+    package mutating func stateLoaded(_ loaded: StateMachine, _ configuration: Configuration) {
+        guard isLoadingState else { return }
+        isLoadingState = false
+        checkVersion(of: loaded)
+        guard versionAgreement.fault == nil else { return }
+        state = loaded
         state.window.limit(revisions: limits.windowRevisionsMax, bytes: limits.windowBytesMax)
-        toldState = state.appliedIndex
-        agreement.isUnseen = state.appliedIndex > .zero
-        raft.stateRead(
+        indexHandedToDatabase = state.appliedIndex
+        stateAgreement.needsComparison = state.appliedIndex > .zero
+        raft.stateLoaded(
             SnapshotMetadata(index: state.appliedIndex, term: state.appliedTerm, configuration: configuration))
-        // End and restart the leader's term in `duties`, so that log time continues from the loaded state.
-        duties.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
-        duties.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
-        output.notices += hub.reset()
+        // End and restart the leader's term in `leaderTasks`, so that log time continues from the loaded state.
+        leaderTasks.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
+        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        output.notices += watchHub.reset()
         output.hasNewState = true
         output.hasNewMembers = true
-        tellWitness()
-        grantReads()
+        sendDirectoryToWitness()
+        releaseAppliedReads()
     }
 
     /// Reports that the state on disk is damaged. The replica then fetches a state from the leader.
     package mutating func stateUnreadable() {
-        guard awaitsState else { return }
-        awaitsState = false
+        guard isLoadingState else { return }
+        isLoadingState = false
         quarantineAtStart()
     }
 }

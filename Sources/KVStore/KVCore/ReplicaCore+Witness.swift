@@ -8,11 +8,11 @@ extension ReplicaCore {
     package mutating func connected(to peer: PeerID) {
         // The peer may have restarted and still be loading its state. Its next state report shows that it is ready.
         if raft.isLeader { raft.peersWithoutState.insert(peer) }
-        if peer == raft.configuration.witness { tellWitness() }
+        if peer == raft.configuration.witness { sendDirectoryToWitness() }
     }
 
-    mutating func tellWitness() {
-        guard let witness = raft.configuration.witness, witness != id, !raft.settings.isWitness, !awaitsState else {
+    mutating func sendDirectoryToWitness() {
+        guard let witness = raft.configuration.witness, witness != id, !raft.settings.isWitness, !isLoadingState else {
             return
         }
         output.messages.append(Envelope(to: witness, .directory(state.appliedIndex, members)))
@@ -21,10 +21,10 @@ extension ReplicaCore {
     /// On a witness: stores the members' addresses, unless it already has a list from a later log index. After a
     /// restart any list is accepted, because the age of the list in the snapshot is unknown.
     mutating func receiveDirectory(_ members: [Member], as index: LogIndex) {
-        guard raft.settings.isWitness, index >= toldMembers?.index ?? .zero,
-            members.count <= StateMachine.membersMax, members != toldMembers?.members
+        guard raft.settings.isWitness, index >= (reportedMembers?.index ?? .zero),
+            members.count <= StateMachine.membersMax, members != reportedMembers?.members
         else { return }
-        toldMembers = (index, members)
+        reportedMembers = (index, members)
         output.hasNewMembers = true
     }
 }

@@ -38,7 +38,7 @@ package struct ReplicaOutput: Sendable {
     package var hasNewMembers = false
     package var alarms: [StateAlarm] = []
     /// Whether the state was found to be wrong. The shell marks its database as invalid until a snapshot is installed.
-    package var condemnsState = false
+    package var invalidatesStateDatabase = false
     /// Work for another thread. The shell passes its result to `executed`.
     package var execution: Execution?
     /// The index up to which the log on disk is no longer needed. The shell may remove it later.
@@ -46,7 +46,7 @@ package struct ReplicaOutput: Sendable {
 
     package var isEmpty: Bool {
         messages.isEmpty && save == nil && outcomes.isEmpty && reads.isEmpty && notices.isEmpty && leadership == nil
-            && !hasNewState && !hasNewMembers && alarms.isEmpty && !condemnsState && execution == nil
+            && !hasNewState && !hasNewMembers && alarms.isEmpty && !invalidatesStateDatabase && execution == nil
             && compactLog == nil
     }
 }
@@ -77,7 +77,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     /// The timeout of a request while there is no leader.
     package var holdMilliseconds: Int64 = 2000
     /// The timeout of a request while there is a leader.
-    package var answerMilliseconds: Int64 = 10_000
+    package var requestTimeoutMilliseconds: Int64 = 10_000
     /// The time after which an unanswered forwarded proposal is resent.
     package var resendMilliseconds: Int64 = 1000
     package var proposalBytesMax = 8 << 20
@@ -88,19 +88,19 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
     package var sessionIdleMilliseconds: Int64 = 3_600_000
-    /// The idle time after which a session ends while the session table is full. Must exceed `answerMilliseconds`, or
-    /// sessions with waiting proposals could end.
-    package var crowdedIdleMilliseconds: Int64 = 60_000
+    /// The idle time after which a session ends while the session table is full. Must exceed
+    /// `requestTimeoutMilliseconds`, or sessions with waiting proposals could end.
+    package var sessionIdleWhenFullMilliseconds: Int64 = 60_000
     /// The number of log entries that are kept before the durable state's index, for followers that lag.
     package var logTailEntries: UInt64 = 4096
-    /// A snapshot is sent in pieces of about this size, one at a time.
-    package var snapshotPieceBytes = 256 << 10
+    /// A snapshot is sent in chunks of about this size, one at a time.
+    package var snapshotChunkBytes = 256 << 10
     /// Above this log size, only a short tail is kept.
     package var logBytesMax = 64 << 20
     /// Above this log size, the tail is shortened even if a follower that is receiving a snapshot needs more.
     package var logBytesHeldMax = 256 << 20
     /// Above this log size, the leader refuses proposals.
-    package var logBytesFullMax = 512 << 20
+    package var logBytesHardMax = 512 << 20
     /// A command that deletes or visits more keys runs on another thread.
     package var applyKeysMax = 10_000
     /// The limit on the work of one output: applied entries, visited keys, changes and notices together. The next
@@ -108,7 +108,7 @@ package struct ReplicaLimits: Hashable, Sendable {
     package var applyWorkMax = 10_000
     /// Replicas compare their states each time this many entries have been applied. It must be the same on all
     /// replicas.
-    package var hashEntries: UInt64 = 256
+    package var entriesPerStateHash: UInt64 = 256
     /// The entry format version that this member asks the cluster to use, once all members support it.
     package var versionWanted = EntryFormat.oldest
     package init() {}
@@ -116,8 +116,8 @@ package struct ReplicaLimits: Hashable, Sendable {
     /// The size limit of a received snapshot: `stateBytesMax`, plus 1 GiB for history and for the writes that were in
     /// flight when that limit was reached.
     package var snapshotBytesMax: Int {
-        let (sum, isTooMuch) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)
-        return isTooMuch ? .max : sum
+        let (sum, didOverflow) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)
+        return didOverflow ? .max : sum
     }
 }
 
@@ -129,7 +129,7 @@ package struct ChangeCounts: Hashable, Sendable {
     package var transactions: UInt64 = 0
     package init() {}
 
-    mutating func note(_ events: [KVEvent]) {
+    mutating func record(_ events: [KVEvent]) {
         if events.count > 1 { transactions &+= 1 }
         for event in events { if event.kind == .put { puts &+= 1 } else { deletes &+= 1 } }
     }
@@ -141,105 +141,105 @@ package struct ReplicaCore: Sendable {
     package let limits: ReplicaLimits
     package internal(set) var raft: RaftCore
     package internal(set) var state: StateMachine
-    var hub = WatchHub()
+    var watchHub = WatchHub()
     /// The last reported value of the shell's monotonic clock.
-    private var told: Int64
+    private var lastClockReport: Int64
     /// Milliseconds that this process has run, for all timeouts and for log time.
     var now: Int64
     var lastTick: Int64
     /// The ticks that an idle shell may sleep through; 1 when it is not idle.
-    private var ticksToRest = 1
-    private var lateness: Lateness
+    private var plannedSleepTicks = 1
+    private var schedulingDelay: SchedulingDelay
     var output = ReplicaOutput()
     var proposals: ProposalTable
     /// Proposals that other peers forwarded. They are appended once the shell has reported the time.
-    var incoming: [(peer: PeerID, list: [ForwardedProposal])] = []
+    var incomingProposals: [(peer: PeerID, list: [ForwardedProposal])] = []
     var reads = ReadTable()
-    var duties: LeaderDuties
-    var senders: [SnapshotSender] = []
-    var holds: [LogHold] = []
-    var receiver: SnapshotReceiver?
+    var leaderTasks: LeaderTasks
+    var snapshotSenders: [SnapshotSender] = []
+    var logHolds: [LogHold] = []
+    var snapshotReceiver: SnapshotReceiver?
     /// A received state that was handed to Raft, until its save is done.
-    var staged: StateMachine?
-    /// The ID of the save that installs `staged`.
-    var installing: SaveID?
+    var stagedState: StateMachine?
+    /// The ID of the save that installs `stagedState`.
+    var installSaveID: SaveID?
     var committed = CommittedEntries()
     /// The work done for the current output, counted as for `applyWorkMax`.
     var appliedWork = 0
     /// The ID of the last snapshot transfer that this replica started.
-    var lastTransfer: UInt64
-    var agreement = StateAgreement()
+    var lastTransferID: UInt64
+    var stateAgreement = StateAgreement()
     /// The number of snapshots that have replaced this replica's state.
     package internal(set) var statesInstalled = 0
     /// The index up to which changes were handed to the state database.
-    var toldState: LogIndex
+    var indexHandedToDatabase: LogIndex
     /// The role that was last reported to the shell.
-    var reported: ActingRole?
+    var reportedRole: ActingRole?
     /// The time since which this peer has known no leader; nil while there is one.
     package internal(set) var leaderlessSince: Int64?
     /// The members of the first configuration. Their addresses are used until the member directory lists them.
     let initialMembers: [Member]
-    var versions: VersionAgreement
+    var versionAgreement: VersionAgreement
     /// On a witness: the members' addresses as other members reported them, and the log index of that list.
-    var toldMembers: (index: LogIndex, members: [Member])?
-    var shortage = DiskShortage()
-    var troubles = TroubleReports()
+    var reportedMembers: (index: LogIndex, members: [Member])?
+    var diskShortage = DiskShortage()
+    var troubleReports = TroubleReports()
     package internal(set) var changes = ChangeCounts()
-    /// True while the state is still being loaded from disk, until `stateRead` is called.
-    package internal(set) var awaitsState: Bool
+    /// True while the state is still being loaded from disk, until `stateLoaded` is called.
+    package internal(set) var isLoadingState: Bool
 
     /// Creates a replica from the data on its disk.
     /// - `seed` must differ from start to start.
     /// - `state` is the state at `restored.snapshot`.
     /// - With `isStateDamaged`, nothing is served until a state has been fetched from the leader.
-    /// - With `awaitsState`, `state` holds only the members, and `stateRead` supplies the rest later.
+    /// - With `isLoadingState`, `state` holds only the members, and `stateLoaded` supplies the rest later.
     /// - `understands` is the newest supported entry format version.
     package init(
         id: PeerID, settings: RaftSettings, limits: ReplicaLimits, restored: Restored, state: StateMachine,
-        initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, awaitsState: Bool = false,
+        initialMembers: [Member], seed: UInt64, now: Int64, isStateDamaged: Bool = false, isLoadingState: Bool = false,
         understands: UInt8 = EntryFormat.newest
     ) {
         self.id = id
         self.limits = limits
         self.state = state
-        self.awaitsState = awaitsState
+        self.isLoadingState = isLoadingState
         self.state.window.limit(revisions: limits.windowRevisionsMax, bytes: limits.windowBytesMax)
         self.now = now
-        told = now
+        lastClockReport = now
         lastTick = now
-        lateness = Lateness(now: now)
+        schedulingDelay = SchedulingDelay(now: now)
         self.initialMembers = initialMembers.sorted { $0.id < $1.id }
         var settings = settings
         settings.tickUnits = Int(clamping: limits.tickMilliseconds)
         raft = RaftCore(id: id, settings: settings, restored: restored, seed: seed)
         proposals = ProposalTable(seed: seed)
-        duties = LeaderDuties(now: now)
-        lastTransfer = mix64(seed)
-        toldState = state.appliedIndex
+        leaderTasks = LeaderTasks(now: now)
+        lastTransferID = mix64(seed)
+        indexHandedToDatabase = state.appliedIndex
         leaderlessSince = now
         output.hasNewMembers = true
         output.hasNewState = true
-        versions = VersionAgreement(understands: understands, wanted: limits.versionWanted)
-        noteVersion(of: state)
-        if awaitsState {
-            raft.awaitState()
+        versionAgreement = VersionAgreement(understands: understands, wanted: limits.versionWanted)
+        checkVersion(of: state)
+        if isLoadingState {
+            raft.beginLoadingState()
         } else if isStateDamaged {
             quarantineAtStart()
         } else {
-            agreement.isUnseen = state.appliedIndex > .zero
+            stateAgreement.needsComparison = state.appliedIndex > .zero
         }
-        if raft.configuration.allVoters == [id] { startAlone() }
+        if raft.configuration.allVoters == [id] { campaignAsOnlyVoter() }
     }
 
     /// Campaigns without waiting for the election timeout. For a member that is the only one that can lead.
-    private mutating func startAlone() {
+    private mutating func campaignAsOnlyVoter() {
         for _ in 0...raft.settings.electionTicksMax where raft.leadership.role == .follower { raft.tick() }
     }
 
     /// Campaigns without waiting for the election timeout.
     package mutating func campaign() {
-        let most = raft.settings.electionTicksMax + raft.settings.patienceTicksMax
-        for _ in 0...most where raft.leadership.role != .leader { raft.tick() }
+        let ticksMax = raft.settings.electionTicksMax + raft.settings.extraTimeoutTicksMax
+        for _ in 0...ticksMax where raft.leadership.role != .leader { raft.tick() }
     }
 
     /// The figures for a status report.
@@ -270,19 +270,19 @@ package struct ReplicaCore: Sendable {
     }
 
     package var view: KVView { state.view }
-    package var watchCount: Int { hub.count }
+    package var watchCount: Int { watchHub.count }
     /// The number of committed entries that are not applied yet.
     package var lag: UInt64 { raft.commitIndex.distance(after: state.appliedIndex) }
     /// The number of notices to watchers in the next output.
-    package var noticesGathered: Int { output.notices.count }
+    package var pendingNoticeCount: Int { output.notices.count }
     /// The configuration at the applied index. Unlike the latest configuration, no election can undo it.
     package var committedConfiguration: Configuration {
         raft.configuration(at: state.appliedIndex) ?? raft.configuration
     }
     /// Whether this program is too old for the entries that the cluster writes.
-    package var isOutdated: Bool { versions.fault != nil }
+    package var isOutdated: Bool { versionAgreement.fault != nil }
     /// Why this replica has stopped.
-    package var fault: String? { raft.fault ?? versions.fault }
+    package var fault: String? { raft.fault ?? versionAgreement.fault }
     package var pendingCount: Int { proposals.count + reads.count }
     package var snapshot: StoreSnapshot { state.snapshot }
     package var clientID: ClientID { proposals.client }
@@ -290,34 +290,34 @@ package struct ReplicaCore: Sendable {
     /// The current members with their addresses. These come from the member directory, or from the initial
     /// configuration for members that the directory does not list yet.
     package var members: [Member] {
-        var known = state.members
-        for member in toldMembers?.members ?? [] { known[member.id] = member }
-        let isUnknown = known.isEmpty
+        var membersByID = state.members
+        for member in reportedMembers?.members ?? [] { membersByID[member.id] = member }
+        let isDirectoryEmpty = membersByID.isEmpty
         for member in initialMembers
-        where known[member.id] == nil && (isUnknown || raft.configuration.contains(member.id)) {
-            known[member.id] = member
+        where membersByID[member.id] == nil && (isDirectoryEmpty || raft.configuration.contains(member.id)) {
+            membersByID[member.id] = member
         }
-        return known.values.sorted { $0.id < $1.id }
+        return membersByID.values.sorted { $0.id < $1.id }
     }
 
     /// The limit on the time that one clock report can add. In a longer gap the process was suspended or its clock
     /// jumped, so it could not serve clients.
-    package static let silenceMillisecondsMax: Int64 = 1000
+    package static let clockStepMillisecondsMax: Int64 = 1000
 
     /// Whether a timeout is now due before the end of the sleep that `rest` granted. The shell must then call `rest`
     /// again.
-    package var restsTooLong: Bool { calmTicks < ticksToRest }
+    package var mustWakeEarlier: Bool { idleTicks < plannedSleepTicks }
 
     /// The number of ticks for which the shell may sleep; 1 while any work is pending.
-    private var calmTicks: Int {
-        guard pendingCount == 0, senders.isEmpty, receiver == nil, !isQuarantined else { return 1 }
+    private var idleTicks: Int {
+        guard pendingCount == 0, snapshotSenders.isEmpty, snapshotReceiver == nil, !isQuarantined else { return 1 }
         // A long gap between clock reports counts only in part toward the expiry of a promise.
-        return raft.settings.leaseReads ? min(raft.restTicks, raft.settings.leaseMarginTicks) : raft.restTicks
+        return raft.settings.leaseReads ? min(raft.ticksUntilNextTimeout, raft.settings.leaseMarginTicks) : raft.ticksUntilNextTimeout
     }
 
     /// An overloaded member extends its election timeout by this multiple of its own scheduling delay. A heartbeat
     /// waits for the CPU several times on its way, and the next delay may be worse.
-    private static let patienceFactor: Int64 = 4
+    private static let timeoutExtensionFactor: Int64 = 4
 
     /// The number of missed ticks that are replayed in addition to those of a granted sleep.
     private static let lateTicksMax = 3
@@ -325,30 +325,30 @@ package struct ReplicaCore: Sendable {
     /// Returns how many milliseconds an idle shell may sleep without reporting the time. If input arrives earlier, the
     /// shell calls `wake` first.
     package mutating func rest() -> Int64 {
-        ticksToRest = calmTicks
-        return max(1, lastTick + Int64(ticksToRest) * limits.tickMilliseconds - now)
+        plannedSleepTicks = idleTicks
+        return max(1, lastTick + Int64(plannedSleepTicks) * limits.tickMilliseconds - now)
     }
 
     /// Call this before the inputs that end a sleep, so that they get the current time. It fires no timeouts.
     package mutating func wake(at time: Int64) {
-        guard ticksToRest > 1 else { return }
-        pass(to: time)
-        tick(atMost: ticksToRest - 1)
+        guard plannedSleepTicks > 1 else { return }
+        advanceClock(to: time)
+        tick(atMost: plannedSleepTicks - 1)
     }
 
     /// Advances the clock. Call it after the inputs and before `takeOutput`, because appended entries get this time.
     package mutating func advance(to time: Int64) {
         // Pass reads to Raft before the clock is reported, because a lease serves only reads from before the report.
         if raft.settings.leaseReads { dispatchReads() }
-        tell(time)
-        pass(to: time)
+        updateClock(time)
+        advanceClock(to: time)
         guard tick(atMost: .max) > 0 else { return }
         expireProposals()
         expireReads()
-        performDuties()
+        runLeaderTasks()
         tickSnapshots()
-        askForState()
-        askForComparison()
+        requestStateIfQuarantined()
+        requestComparisonIfNeeded()
         reportVersion()
         reportDiskSpace()
         reportTroubles()
@@ -356,36 +356,36 @@ package struct ReplicaCore: Sendable {
 
     /// Reports only the clock. Call it before `receive`, so that a lease promise that the message asks for counts from
     /// now.
-    package mutating func tell(_ time: Int64) { raft.tell(clock: time) }
+    package mutating func updateClock(_ time: Int64) { raft.update(clock: time) }
 
-    private mutating func pass(to time: Int64) {
-        now += min(max(0, time &- told), Self.silenceMillisecondsMax)
-        told = time
+    private mutating func advanceClock(to time: Int64) {
+        now += min(max(0, time &- lastClockReport), Self.clockStepMillisecondsMax)
+        lastClockReport = time
     }
 
-    /// Delivers the ticks that are due to Raft, up to `most`, and returns their number. If far more are due than the
-    /// granted sleep explains, the process was frozen. Then only `lateTicksMax` are delivered, so that this member
+    /// Delivers the ticks that are due to Raft, up to `ticksMax`, and returns their number. If far more are due than
+    /// the granted sleep explains, the process was frozen. Then only `lateTicksMax` are delivered, so that this member
     /// hears from the others before it campaigns.
     @discardableResult
-    private mutating func tick(atMost most: Int) -> Int {
-        lateness.note(planned: lastTick + Int64(ticksToRest) * limits.tickMilliseconds, now: now)
-        raft.wait(longerBy: Int(Self.patienceFactor * lateness.milliseconds / limits.tickMilliseconds))
+    private mutating func tick(atMost ticksMax: Int) -> Int {
+        schedulingDelay.record(planned: lastTick + Int64(plannedSleepTicks) * limits.tickMilliseconds, now: now)
+        raft.extendTimeouts(by: Int(Self.timeoutExtensionFactor * schedulingDelay.milliseconds / limits.tickMilliseconds))
         var due = Int((now - lastTick) / limits.tickMilliseconds)
-        if due >= ticksToRest + Self.lateTicksMax {
+        if due >= plannedSleepTicks + Self.lateTicksMax {
             raft.skip(ticks: due - Self.lateTicksMax)
             due = Self.lateTicksMax
             lastTick = now - Int64(due) * limits.tickMilliseconds
         }
-        let count = min(due, most)
+        let count = min(due, ticksMax)
         for _ in 0..<max(0, count) { raft.tick() }
         lastTick += Int64(max(0, count)) * limits.tickMilliseconds
-        ticksToRest = max(1, ticksToRest - count)
+        plannedSleepTicks = max(1, plannedSleepTicks - count)
         return count
     }
 
     /// Handles a message from another member. `peer` is the sender as the transport identified it.
     package mutating func receive(_ message: PeerMessage, from peer: PeerID) {
-        guard isHeard(message, from: peer) else { return }
+        guard accepts(message, from: peer) else { return }
         switch message {
         case .raft(let message):
             guard message.from == peer else { return }
@@ -394,14 +394,14 @@ package struct ReplicaCore: Sendable {
         case .propose(let list): receiveForwarded(list, from: peer)
         case .proposeRefused(let serials): forwardRefused(serials)
         case .snapshotChunk(let chunk): receive(chunk, from: peer)
-        case .snapshotAnswer(let transfer, let next): snapshotAnswered(transfer, next, by: peer)
-        case .stateReport(let index, let hash): judge(index, hash, from: peer)
+        case .snapshotAnswer(let transfer, let next): handleSnapshotAnswer(transfer, next, by: peer)
+        case .stateReport(let index, let hash): receiveStateHash(index, hash, from: peer)
         case .stateVerdict(let index, let hash): if peer == raft.leader { receiveVerdict(index, hash) }
         case .stateWanted: sendState(to: peer)
-        case .understands(let version): if raft.isLeader { versions.hear(version, from: peer, at: now) }
-        case .diskLow(let isLow): hearRoom(isLow, from: peer)
-        case .growthRefused(let isRefused): hearRefusal(isRefused, from: peer)
-        case .stateTroubles(let news): hear(news, from: peer)
+        case .understands(let version): if raft.isLeader { versionAgreement.record(version, from: peer, at: now) }
+        case .diskLow(let isLow): receiveDiskReport(isLow, from: peer)
+        case .growthRefused(let isRefused): receiveGrowthRefusal(isRefused, from: peer)
+        case .stateTroubles(let report): receiveTroubles(report, from: peer)
         case .change(let change): if raft.isLeader { _ = request(change) }
         case .directory(let index, let members): receiveDirectory(members, as: index)
         }
@@ -409,7 +409,7 @@ package struct ReplicaCore: Sendable {
 
     /// Whether to handle a message. A leader knows all current and former members, so it ignores requests from any
     /// other peer. Raft checks its own messages.
-    private func isHeard(_ message: PeerMessage, from peer: PeerID) -> Bool {
+    private func accepts(_ message: PeerMessage, from peer: PeerID) -> Bool {
         if case .raft = message { return true }
         return !raft.isLeader || !raft.isStranger(peer) || raft.configuration.former.contains(peer)
     }
@@ -417,7 +417,7 @@ package struct ReplicaCore: Sendable {
     /// Reports that the save with this ID, and all earlier saves, are durable.
     package mutating func saved(_ id: SaveID) {
         raft.saved(id)
-        if let installing, installing <= id { adoptInstalled() }
+        if let installSaveID, installSaveID <= id { adoptInstalledState() }
     }
 
     /// Reports that a connection was reset and a new one refused, which means that the peer's process is gone.
@@ -426,25 +426,25 @@ package struct ReplicaCore: Sendable {
     /// Reports that the transport dropped messages to this peer.
     package mutating func unreachable(_ peer: PeerID) { raft.peerUnreachable(peer) }
 
-    package var hasUnsavedState: Bool { state.appliedIndex > toldState }
+    package var hasUnsavedState: Bool { state.appliedIndex > indexHandedToDatabase }
 
     /// Returns the changes that the state database lacks, with the configuration at the applied index. Nil if they
     /// cannot be written now.
     package mutating func takeStateChanges() -> StateChanges? {
-        guard installing == nil, committed.execution == nil, !lacksState,
+        guard installSaveID == nil, committed.execution == nil, !lacksState,
             let configuration = raft.configuration(at: state.appliedIndex)
         else {
             return nil
         }
         var changes = state.takeChanges()
         changes.configuration = configuration
-        toldState = state.appliedIndex
+        indexHandedToDatabase = state.appliedIndex
         return changes
     }
 
     package mutating func watch(_ watch: WatchID, _ range: KeyRange, after: Revision?) {
-        output.notices += hub.add(watch, range, after: after, state)
+        output.notices += watchHub.add(watch, range, after: after, state)
     }
 
-    package mutating func cancel(_ watch: WatchID) { hub.cancel(watch) }
+    package mutating func cancel(_ watch: WatchID) { watchHub.cancel(watch) }
 }

@@ -20,7 +20,7 @@ package struct RevisionTimes: Sendable {
     package private(set) var kept: [RevisionTime] = []
     private var last: Revision
     private var lastSecond: Int64?
-    private var taken = Revision.zero
+    private var lastTaken = Revision.zero
 
     /// `revision` is the state's current revision.
     package init(after revision: Revision) { last = revision }
@@ -39,8 +39,8 @@ package struct RevisionTimes: Sendable {
 
     /// Returns the marks that were recorded since the last call.
     package mutating func take() -> [RevisionTime] {
-        let marks = kept.filter { $0.revision > taken }
-        taken = marks.last?.revision ?? taken
+        let marks = kept.filter { $0.revision > lastTaken }
+        lastTaken = marks.last?.revision ?? lastTaken
         return marks
     }
 }

@@ -93,7 +93,7 @@ package struct Session: Hashable, Sendable {
     }
 
     mutating func remember(_ serial: UInt64, _ outcome: Outcome) {
-        let replaced = outcomes.updateValue(outcome.kept, forKey: serial)
+        let replaced = outcomes.updateValue(outcome.storedForm, forKey: serial)
         outcomesHash &-= replaced?.hash64(of: serial) ?? 0
         outcomesHash &+= outcome.hash64(of: serial)
         guard outcomes.count > Self.outcomesMax, let oldest = outcomes.keys.min() else { return }
@@ -116,12 +116,13 @@ extension Outcome {
     /// The hash of the outcome in the form that sessions keep.
     func hash64(of serial: UInt64) -> UInt64 {
         var hash = Hash64(seed: serial)
-        switch kept {
+        switch storedForm {
+        // The numbers 1, 2 and 3 only keep a failed transaction, a successful one and `done` apart.
         case .txn(let result):
             hash.add(result.succeeded ? 2 : 1)
             hash.add(UInt64(bitPattern: result.revision.rawValue))
-            for one in result.results {
-                if case .delete(let count, _) = one { hash.add(UInt64(bitPattern: count)) } else { hash.add(0) }
+            for opResult in result.results {
+                if case .delete(let count, _) = opResult { hash.add(UInt64(bitPattern: count)) } else { hash.add(0) }
             }
         case .done(let revision):
             hash.add(3)
@@ -136,10 +137,10 @@ extension Outcome {
 
     /// The form in which a session stores this outcome. A transaction result with records, or with more than 16
     /// operations, is reduced to `txnSettled`.
-    var kept: Outcome {
+    var storedForm: Outcome {
         guard case .txn(let result) = self else { return self }
-        let isSmall = result.results.allSatisfy { one in
-            switch one {
+        let isSmall = result.results.allSatisfy { opResult in
+            switch opResult {
             case .put(let previous): previous == nil
             case .delete(_, let previous): previous.isEmpty
             case .range, .txn: false
@@ -167,7 +168,7 @@ package struct SessionTable: Sendable {
 
     /// Returns an outcome if the proposal must not be executed, because it is a duplicate or its session has expired.
     /// Nil for a new proposal.
-    func known(_ id: ProposalID) -> Outcome? {
+    func priorOutcome(_ id: ProposalID) -> Outcome? {
         guard let session = sessions[id.client] else { return .refused(.sessionExpired) }
         return session.outcomes[id.serial] ?? (id.serial < session.floor ? .refused(.serialTooOld) : nil)
     }

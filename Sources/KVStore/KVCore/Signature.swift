@@ -7,7 +7,7 @@ import Synchronization
 /// A 128-bit Bloom filter of terms. False positives are possible.
 package struct Signature: Hashable, Sendable {
     /// With three bits per term, a record with six terms has a false-positive rate of about 1 in 400.
-    private static let bitsOfTerm = 3
+    private static let bitsPerTerm = 3
     private var bits: UInt128
 
     package static let empty = Signature(bits: 0)
@@ -15,14 +15,15 @@ package struct Signature: Hashable, Sendable {
     package static let everything = Signature(bits: .max)
 
     package mutating func insert(_ term: some Sequence<UInt8>) {
+        // An FNV-style hash of the term. Each group of 7 bits then selects one of the 128 bits.
         var hash = mix64(term.reduce(0) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 })
-        for _ in 0..<Self.bitsOfTerm {
+        for _ in 0..<Self.bitsPerTerm {
             bits |= 1 &<< UInt128(hash & 127)
             hash >>= 7
         }
     }
 
-    package func mayContain(_ other: Signature) -> Bool { bits & other.bits == other.bits }
+    package func mayContain(_ other: Signature) -> Bool { (bits & other.bits) == other.bits }
 }
 
 extension KVView {
@@ -33,13 +34,13 @@ extension KVView {
         _ range: KeyRange, containing wanted: Signature, sign: (KeyValue) -> Signature, _ body: (KeyValue) -> Bool
     ) {
         if wanted == .empty { return forEach(range, body) }
-        tree.forEachLeaf(range) { leaf, places in
-            let signatures = leaf.signatures.withLock { kept in
-                if kept.isEmpty { kept = leaf.records.map(sign) }
-                return kept
+        tree.forEachLeaf(range) { leaf, positions in
+            let signatures = leaf.signatures.withLock { cached in
+                if cached.isEmpty { cached = leaf.records.map(sign) }
+                return cached
             }
-            for place in places where signatures[place].mayContain(wanted) {
-                if !body(opened(leaf.records[place])) { return false }
+            for position in positions where signatures[position].mayContain(wanted) {
+                if !body(opened(leaf.records[position])) { return false }
             }
             return true
         }

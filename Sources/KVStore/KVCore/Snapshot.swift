@@ -3,7 +3,19 @@
 // chunk.
 import Raft
 
-/// Produces the chunks ("pieces") of a snapshot. Each item in a chunk begins with a tag byte; see `SnapshotSink.add`.
+/// The byte that precedes each item in a chunk.
+private enum ItemTag {
+    static let counters: UInt8 = 1
+    static let record: UInt8 = 2
+    static let lease: UInt8 = 3
+    static let session: UInt8 = 4
+    static let member: UInt8 = 5
+    static let revisionEvents: UInt8 = 6
+    static let clusterVersion: UInt8 = 7
+    static let auth: UInt8 = 8
+}
+
+/// Produces the chunks ("pieces") of a snapshot. Call `next` until `isDone`.
 package struct SnapshotSource: Sendable {
     private let state: StateMachine
     private let pieceBytes: Int
@@ -12,11 +24,11 @@ package struct SnapshotSource: Sendable {
     private var leases: ArraySlice<Lease>
     private var sessions: ArraySlice<Session>
     private var history: ArraySlice<RevisionEvents>
-    private var hasHead = false
+    private var hasWrittenHeader = false
     package private(set) var isDone = false
 
     /// `pieceBytes` is the size at which a piece is full.
-    package init(_ state: StateMachine, pieceBytes: Int = ReplicaLimits().snapshotPieceBytes) {
+    package init(_ state: StateMachine, pieceBytes: Int = ReplicaLimits().snapshotChunkBytes) {
         self.state = state
         self.pieceBytes = pieceBytes
         cursor = Key([])
@@ -27,28 +39,28 @@ package struct SnapshotSource: Sendable {
 
     package mutating func next() -> [UInt8] {
         var writer = ByteWriter(capacity: pieceBytes + 4096)
-        if !hasHead { putHead(&writer) }
-        while writer.bytes.count < pieceBytes, let lease = leases.popFirst() { writer.put(byte: 3); writer.put(lease) }
+        if !hasWrittenHeader { putHeader(&writer) }
+        while writer.bytes.count < pieceBytes, let lease = leases.popFirst() { writer.put(byte: ItemTag.lease); writer.put(lease) }
         while writer.bytes.count < pieceBytes, let session = sessions.popFirst() {
-            writer.put(byte: 4)
+            writer.put(byte: ItemTag.session)
             writer.put(session)
         }
         putRecords(&writer)
         while cursor == nil, writer.bytes.count < pieceBytes, let item = history.popFirst() {
-            writer.put(byte: 6)
+            writer.put(byte: ItemTag.revisionEvents)
             writer.put(item)
         }
         isDone = leases.isEmpty && sessions.isEmpty && cursor == nil && history.isEmpty
         return writer.bytes
     }
 
-    private mutating func putHead(_ writer: inout ByteWriter) {
-        hasHead = true
-        writer.put(byte: 1)
+    private mutating func putHeader(_ writer: inout ByteWriter) {
+        hasWrittenHeader = true
+        writer.put(byte: ItemTag.counters)
         writer.put(state.counters)
-        if state.clusterVersion != EntryFormat.oldest { writer.put(byte: 7); writer.put(byte: state.clusterVersion) }
-        if let auth = state.auth { writer.put(byte: 8); writer.put(auth: auth) }
-        for member in state.sortedMembers { writer.put(byte: 5); writer.put(member) }
+        if state.clusterVersion != EntryFormat.oldest { writer.put(byte: ItemTag.clusterVersion); writer.put(byte: state.clusterVersion) }
+        if let auth = state.auth { writer.put(byte: ItemTag.auth); writer.put(auth: auth) }
+        for member in state.sortedMembers { writer.put(byte: ItemTag.member); writer.put(member) }
     }
 
     private mutating func putRecords(_ writer: inout ByteWriter) {
@@ -59,7 +71,7 @@ package struct SnapshotSource: Sendable {
                 next = record.key
                 return false
             }
-            writer.put(byte: 2)
+            writer.put(byte: ItemTag.record)
             writer.put(record)
             return true
         }
@@ -89,22 +101,22 @@ package struct SnapshotSink: Sendable {
         var reader = ByteReader(piece)
         while !reader.isAtEnd {
             switch try reader.byte() {
-            case 1: counters = try reader.stateCounters()
-            case 2: records.put(try reader.record())
-            case 3: leases.append(try reader.lease())
-            case 4: sessions.append(try reader.session())
-            case 5: members.append(try reader.member())
-            case 6: history.join(try reader.revisionEvents())
-            case 7: clusterVersion = try reader.byte()
-            case 8: auth = try reader.authRecord()
+            case ItemTag.counters: counters = try reader.stateCounters()
+            case ItemTag.record: records.put(try reader.record())
+            case ItemTag.lease: leases.append(try reader.lease())
+            case ItemTag.session: sessions.append(try reader.session())
+            case ItemTag.member: members.append(try reader.member())
+            case ItemTag.revisionEvents: history.join(try reader.revisionEvents())
+            case ItemTag.clusterVersion: clusterVersion = try reader.byte()
+            case ItemTag.auth: auth = try reader.authRecord()
             default: throw DecodeError()
             }
         }
     }
 
-    /// The state that was read; nil if the snapshot's head is missing or its counters are impossible.
+    /// The state that was read; nil if the snapshot's header is missing or its counters are impossible.
     package func finish() -> StateMachine? {
-        guard var counters, counters.isPossible else { return nil }
+        guard var counters, counters.isPlausible else { return nil }
         counters.clusterVersion = clusterVersion
         counters.auth = auth
         return StateMachine(

@@ -1,6 +1,6 @@
 // Detects members whose state differs although their logs agree, for example after a bit flip or a bug. Replicas send
-// the leader a hash of their state after every `hashEntries` entries, after each leader's first entry, and after each
-// entry that only records log time. A replica that loaded its state from disk requests such an entry.
+// the leader a hash of their state after every `entriesPerStateHash` entries, after each leader's first entry, and
+// after each entry that only records log time. A replica that loaded its state from disk requests such an entry.
 //
 // The majority's hash counts as correct. A replica with another hash is quarantined: it stops applying, serving and
 // leading, and fetches the leader's state. If no hash has a majority, only an alarm is raised, until a later comparison
@@ -21,16 +21,16 @@ struct StateAgreement: Sendable {
     /// This replica's own hashes.
     private var own: [(index: LogIndex, hash: UInt64)] = []
     /// On the leader: the state hashes that the members reported, by entry, oldest first.
-    private var reports: [(index: LogIndex, hashes: [PeerID: UInt64], isAlarmed: Bool)] = []
+    private var reports: [(index: LogIndex, hashes: [PeerID: UInt64], hasRaisedAlarm: Bool)] = []
     /// On the leader: the entry at which no majority agreed on a hash, if none has agreed since.
     private(set) var undecidedAt: LogIndex?
     /// The time since which this replica's state is quarantined; nil while the state is good.
     var quarantinedAt: Int64?
     /// When this replica last asked the leader for its state.
-    var askedAt: Int64 = .min
+    var stateRequestedAt: Int64 = .min
     /// The state was loaded from disk and has not been compared since.
-    var isUnseen = false
-    var comparisonAskedAt: Int64 = .min
+    var needsComparison = false
+    var comparisonRequestedAt: Int64 = .min
 
     mutating func remember(_ index: LogIndex, _ hash: UInt64) {
         own.append((index, hash))
@@ -40,37 +40,37 @@ struct StateAgreement: Sendable {
     func hash(at index: LogIndex) -> UInt64? { own.last { $0.index == index }?.hash }
 
     /// Forgets everything, after the state was replaced.
-    mutating func begin() { self = StateAgreement() }
+    mutating func reset() { self = StateAgreement() }
 
     mutating func forgetReports() {
         reports = []
         undecidedAt = nil
     }
 
-    /// Records a member's hash at an index, and returns the judgement on all hashes that are known for that index.
+    /// Records a member's hash at an index, and returns the verdict on all hashes that are known for that index.
     mutating func add(
         _ index: LogIndex, _ hash: UInt64, from peer: PeerID, _ members: Configuration
-    ) -> Judgement {
+    ) -> Verdict {
         guard let position = position(of: index) else { return .none }
         reports[position].hashes[peer] = hash
         let hashes = reports[position].hashes
         let candidates = Set(members.allVoters.compactMap { hashes[$0] }).sorted()
         let outcomes = candidates.map { candidate in members.outcome { hashes[$0].map { $0 == candidate } } }
         if let winner = outcomes.firstIndex(of: .won) {
-            let right = candidates[winner]
+            let majorityHash = candidates[winner]
             if let undecided = undecidedAt, undecided <= index { undecidedAt = nil }
-            return .majority(right, against: hashes.keys.sorted().filter { hashes[$0] != right })
+            return .majority(majorityHash, against: hashes.keys.sorted().filter { hashes[$0] != majorityHash })
         }
-        guard !candidates.isEmpty, outcomes.allSatisfy({ $0 == .lost }), !reports[position].isAlarmed else {
+        guard !candidates.isEmpty, outcomes.allSatisfy({ $0 == .lost }), !reports[position].hasRaisedAlarm else {
             return .none
         }
-        reports[position].isAlarmed = true
+        reports[position].hasRaisedAlarm = true
         undecidedAt = index
         return .noMajority(members.allVoters.map { hashes[$0] ?? 0 })
     }
 
     private mutating func position(of index: LogIndex) -> Int? {
-        if let known = reports.firstIndex(where: { $0.index == index }) { return known }
+        if let existing = reports.firstIndex(where: { $0.index == index }) { return existing }
         if reports.count >= Self.checkpointsMax {
             guard reports[0].index < index else { return nil }
             reports.removeFirst()
@@ -80,7 +80,7 @@ struct StateAgreement: Sendable {
         return position
     }
 
-    enum Judgement {
+    enum Verdict {
         /// Nothing new is decided.
         case none
         /// A majority has this hash. The listed members reported another one.
@@ -90,77 +90,77 @@ struct StateAgreement: Sendable {
 }
 
 extension ReplicaCore {
-    static var stateAskMilliseconds: Int64 { 500 }
-    static var comparisonAskMilliseconds: Int64 { 5000 }
+    static var stateRequestIntervalMilliseconds: Int64 { 500 }
+    static var comparisonRequestIntervalMilliseconds: Int64 { 5000 }
     /// The maximum size of an entry that only records log time.
     private static var tickBytesMax: Int { 128 }
 
     /// Whether the state is quarantined. The replica then does not apply entries or serve requests, and avoids leading,
     /// until it has received a new state.
-    package var isQuarantined: Bool { agreement.quarantinedAt != nil }
+    package var isQuarantined: Bool { stateAgreement.quarantinedAt != nil }
 
     /// Reports the state's hash to the leader if `entry` is one after which all replicas do so. A leader's first entry
     /// is such an entry, so a new leader learns at once which states differ.
-    mutating func reportState(after entry: Entry, isTick: Bool) {
+    mutating func reportStateHash(after entry: Entry, isTick: Bool) {
         guard isCompared(entry, isTick: isTick), !raft.settings.isWitness else { return }
         let index = state.appliedIndex, hash = state.stateHash
-        agreement.remember(index, hash)
-        if raft.isLeader { return judge(index, hash, from: id) }
+        stateAgreement.remember(index, hash)
+        if raft.isLeader { return receiveStateHash(index, hash, from: id) }
         guard let leader = raft.leader else { return }
-        agreement.isUnseen = false
+        stateAgreement.needsComparison = false
         output.messages.append(Envelope(to: leader, .stateReport(index, hash: hash)))
     }
 
     private func isCompared(_ entry: Entry, isTick: Bool) -> Bool {
-        entry.index.rawValue % limits.hashEntries == 0 || entry.kind == .empty || isTick
+        entry.index.rawValue % limits.entriesPerStateHash == 0 || entry.kind == .empty || isTick
     }
 
     private func isCompared(_ index: LogIndex) -> Bool {
-        guard index.rawValue % limits.hashEntries != 0 else { return true }
+        guard index.rawValue % limits.entriesPerStateHash != 0 else { return true }
         guard let entry = raft.entry(at: index), entry.data.count <= Self.tickBytesMax else { return false }
-        return isCompared(entry, isTick: ReadEntry(entry).isTick)
+        return isCompared(entry, isTick: DecodedEntry(entry).isTick)
     }
 
     /// Asks the leader to compare all members' states, if this state has not been compared since it was loaded. The
     /// request is an ordinary report at the applied index; the leader starts a comparison if it has no hash for that
     /// index.
-    mutating func askForComparison() {
-        guard agreement.isUnseen, !isQuarantined, !raft.settings.isWitness, let leader = raft.leader, leader != id,
-            agreement.comparisonAskedAt == .min || now - agreement.comparisonAskedAt >= Self.comparisonAskMilliseconds
+    mutating func requestComparisonIfNeeded() {
+        guard stateAgreement.needsComparison, !isQuarantined, !raft.settings.isWitness, let leader = raft.leader, leader != id,
+            stateAgreement.comparisonRequestedAt == .min || now - stateAgreement.comparisonRequestedAt >= Self.comparisonRequestIntervalMilliseconds
         else { return }
-        agreement.comparisonAskedAt = now
+        stateAgreement.comparisonRequestedAt = now
         // Remembers the hash, to compare it with the majority's when that arrives.
-        if agreement.hash(at: state.appliedIndex) == nil { agreement.remember(state.appliedIndex, state.stateHash) }
+        if stateAgreement.hash(at: state.appliedIndex) == nil { stateAgreement.remember(state.appliedIndex, state.stateHash) }
         output.messages.append(Envelope(to: leader, .stateReport(state.appliedIndex, hash: state.stateHash)))
     }
 
     /// On the leader: records a member's hash, and sends the majority's hash to every member that differs from it.
-    mutating func judge(_ index: LogIndex, _ hash: UInt64, from peer: PeerID) {
-        let members = raft.configuration.withData
+    mutating func receiveStateHash(_ index: LogIndex, _ hash: UInt64, from peer: PeerID) {
+        let members = raft.configuration.withoutWitness
         guard raft.isLeader, members.contains(peer) else { return }
         raft.peersWithoutState.remove(peer)
         guard isCompared(index) else {
-            duties.isComparisonWanted = true
+            leaderTasks.needsStateComparison = true
             return
         }
-        if index <= state.appliedIndex, peer != id, agreement.hash(at: index) == nil {
-            duties.isComparisonWanted = true
+        if index <= state.appliedIndex, peer != id, stateAgreement.hash(at: index) == nil {
+            leaderTasks.needsStateComparison = true
         }
-        switch agreement.add(index, hash, from: peer, members) {
+        switch stateAgreement.add(index, hash, from: peer, members) {
         case .none: break
         case .noMajority(let hashes): output.alarms.append(.noMajority(index, hashes))
-        case .majority(let right, let minority):
-            for one in minority where one != id {
-                output.messages.append(Envelope(to: one, .stateVerdict(index, hash: right)))
+        case .majority(let majorityHash, let minority):
+            for member in minority where member != id {
+                output.messages.append(Envelope(to: member, .stateVerdict(index, hash: majorityHash)))
             }
-            if minority.contains(id) { receiveVerdict(index, right) }
+            if minority.contains(id) { receiveVerdict(index, majorityHash) }
         }
     }
 
     /// Compares the majority's hash at an index with this replica's own, and quarantines the state if they differ.
     mutating func receiveVerdict(_ index: LogIndex, _ hash: UInt64) {
         // While another state is being installed, a mismatch of the old one does not count.
-        guard !isQuarantined, installing == nil, staged == nil, let own = agreement.hash(at: index), own != hash else {
+        guard !isQuarantined, installSaveID == nil, stagedState == nil, let own = stateAgreement.hash(at: index), own != hash else {
             return
         }
         distrustState(at: index)
@@ -170,33 +170,33 @@ extension ReplicaCore {
     /// with valid checksums, so the next start could not detect the problem otherwise.
     package mutating func distrustState(at index: LogIndex) {
         guard !isQuarantined else { return }
-        agreement.quarantinedAt = now
+        stateAgreement.quarantinedAt = now
         output.alarms.append(.diverged(index))
-        output.condemnsState = true
+        output.invalidatesStateDatabase = true
         committed.drop()
-        endSenders()
+        cancelSnapshotTransfers()
         raft.suspendApplying()
     }
 
     /// Quarantines a state that was found damaged on disk.
     mutating func quarantineAtStart() {
-        agreement.quarantinedAt = now
+        stateAgreement.quarantinedAt = now
         output.alarms.append(.diverged(state.appliedIndex))
         raft.suspendApplying()
     }
 
     /// Requests the leader's state, and repeats the request until it arrives.
-    mutating func askForState() {
-        guard isQuarantined, receiver == nil, staged == nil, let leader = raft.leader, leader != id,
-            now - max(agreement.askedAt, 0) >= Self.stateAskMilliseconds || agreement.askedAt == .min
+    mutating func requestStateIfQuarantined() {
+        guard isQuarantined, snapshotReceiver == nil, stagedState == nil, let leader = raft.leader, leader != id,
+            now - max(stateAgreement.stateRequestedAt, 0) >= Self.stateRequestIntervalMilliseconds || stateAgreement.stateRequestedAt == .min
         else { return }
-        agreement.askedAt = now
+        stateAgreement.stateRequestedAt = now
         output.messages.append(Envelope(to: leader, .stateWanted))
     }
 
     mutating func sendState(to peer: PeerID) {
         guard raft.isLeader, !lacksState, raft.configuration.contains(peer),
-            !senders.contains(where: { $0.peer == peer })
+            !snapshotSenders.contains(where: { $0.peer == peer })
         else { return }
         beginSnapshot(to: peer, isRepair: true)
     }
@@ -205,7 +205,7 @@ extension ReplicaCore {
     /// database, as part of the last unwritten revision. Returns false if the corruption would not persist.
     @discardableResult
     package mutating func flipState(isWritten: Bool = false) -> Bool {
-        guard committed.execution == nil, !awaitsState else { return false }
+        guard committed.execution == nil, !isLoadingState else { return false }
         state.flip(isWritten: isWritten)
         return true
     }

@@ -35,7 +35,7 @@ package struct StateCounters: Hashable, Sendable {
     package static let revisionMax = Revision(1 << 62)
 
     /// Whether a real store can have these counters.
-    package var isPossible: Bool {
+    package var isPlausible: Bool {
         revision >= Revision(1) && revision <= Self.revisionMax && compactRevision >= .zero
             && compactRevision <= revision
     }

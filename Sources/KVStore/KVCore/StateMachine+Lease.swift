@@ -2,27 +2,29 @@
 // lease again when it is applied, so a keep-alive that was committed first wins.
 
 extension StateMachine {
+    /// etcd's `MaxLeaseTTL`: 9,000,000,000 seconds.
     package static let ttlMillisecondsMax: Int64 = 9_000_000_000 * 1000
 
-    /// Grants a lease. If `wanted` is `.none`, an unused ID is derived from `seed`, so that all members pick the same.
-    mutating func grant(_ wanted: LeaseID, _ ttl: Int64, seed: UInt64) -> Outcome {
+    /// Grants a lease. If `requestedID` is `.none`, an unused ID is derived from `seed`, so that all members pick the
+    /// same.
+    mutating func grant(_ requestedID: LeaseID, _ ttl: Int64, seed: UInt64) -> Outcome {
         guard leases.leases.count < LeaseTable.leasesMax else { return .refused(.tooManyLeases) }
-        var id = wanted
+        var id = requestedID
         if id == .none {
-            var pick = mix64(seed)
+            var random = mix64(seed)
             while id == .none || leases[id] != nil {
-                id = LeaseID(rawValue: Int64(bitPattern: pick & 0x7fff_ffff_ffff_ffff))
-                pick = mix64(pick)
+                id = LeaseID(rawValue: Int64(bitPattern: random & UInt64(Int64.max)))
+                random = mix64(random)
             }
         }
         guard leases[id] == nil else { return .refused(.leaseExists) }
-        let bounded = min(max(ttl, 1), Self.ttlMillisecondsMax)
-        leases.set(Lease(id: id, ttlMilliseconds: bounded, deadline: logTime &+ bounded))
-        return .lease(id, ttlMilliseconds: bounded)
+        let clampedTTL = min(max(ttl, 1), Self.ttlMillisecondsMax)
+        leases.set(Lease(id: id, ttlMilliseconds: clampedTTL, deadline: logTime &+ clampedTTL))
+        return .lease(id, ttlMilliseconds: clampedTTL)
     }
 
     mutating func revoke(_ id: LeaseID, _ change: inout Change) -> Outcome {
-        guard end(id, &change) else { return .refused(.leaseNotFound) }
+        guard removeLeaseAndKeys(id, &change) else { return .refused(.leaseNotFound) }
         return .done(change.events.isEmpty ? revision : change.revision)
     }
 
@@ -39,12 +41,12 @@ extension StateMachine {
     mutating func expire(_ ids: [LeaseID], _ change: inout Change) -> Outcome {
         for id in ids {
             guard let lease = leases[id], lease.deadline <= logTime else { continue }
-            _ = end(id, &change)
+            _ = removeLeaseAndKeys(id, &change)
         }
         return .done(change.events.isEmpty ? revision : change.revision)
     }
 
-    private mutating func end(_ id: LeaseID, _ change: inout Change) -> Bool {
+    private mutating func removeLeaseAndKeys(_ id: LeaseID, _ change: inout Change) -> Bool {
         guard let lease = leases.remove(id) else { return false }
         for key in lease.keys.sorted() { _ = remove(key, &change) }
         return true

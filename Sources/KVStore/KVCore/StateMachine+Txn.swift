@@ -7,14 +7,14 @@
 
 extension StateMachine {
     /// The limit on the records that the comparisons and ranges of one transaction visit.
-    static let visitedMax = 1_000_000
+    static let visitedRecordsMax = 1_000_000
 
     mutating func transact(_ txn: Txn, _ change: inout Change) -> Outcome {
         var decisions: [Bool] = []
-        if let refusal = TxnShape.check(txn) { return .refused(refusal) }
+        if let refusal = TxnValidator.check(txn) { return .refused(refusal) }
         var visited = 0
-        if let refusal = decide(txn, &decisions, &visited) { return .refused(refusal) }
-        if visited > Self.visitedMax { return .refused(.tooManyOperations) }
+        if let refusal = evaluateComparisons(txn, &decisions, &visited) { return .refused(refusal) }
+        if visited > Self.visitedRecordsMax { return .refused(.tooManyOperations) }
         var next = decisions[...]
         let result = run(txn, &next, &change)
         return .txn(result)
@@ -22,10 +22,10 @@ extension StateMachine {
 
     /// Evaluates the comparisons, depth first, and validates the operations that will run. Each transaction appends the
     /// result of its comparisons to `decisions`.
-    private func decide(_ txn: Txn, _ decisions: inout [Bool], _ visited: inout Int) -> Refusal? {
+    private func evaluateComparisons(_ txn: Txn, _ decisions: inout [Bool], _ visited: inout Int) -> Refusal? {
         for compare in txn.compares { visited += tree.visits(compare) }
         // The work is limited because every replica must do it while applying, and can apply nothing else meanwhile.
-        guard visited <= Self.visitedMax else { return .tooManyOperations }
+        guard visited <= Self.visitedRecordsMax else { return .tooManyOperations }
         let succeeded = txn.compares.allSatisfy { tree.satisfies($0) }
         decisions.append(succeeded)
         for op in succeeded ? txn.success : txn.failure {
@@ -36,7 +36,7 @@ extension StateMachine {
 
     private func check(_ op: Op, _ decisions: inout [Bool], _ visited: inout Int) -> Refusal? {
         switch op {
-        case .txn(let nested): return decide(nested, &decisions, &visited)
+        case .txn(let nested): return evaluateComparisons(nested, &decisions, &visited)
         case .delete: return nil
         case .range(let request):
             visited += view.visits(request)
@@ -61,8 +61,8 @@ extension StateMachine {
                 let previous = write(request, &change)
                 results.append(.put(previous: request.returnPrevious ? previous : nil))
             case .delete(let range, let returnPrevious):
-                let gone = delete(range, &change)
-                results.append(.delete(count: Int64(gone.count), previous: returnPrevious ? gone : []))
+                let deleted = delete(range, &change)
+                results.append(.delete(count: Int64(deleted.count), previous: returnPrevious ? deleted : []))
             }
         }
         let after = change.events.isEmpty ? revision : change.revision
@@ -92,7 +92,7 @@ extension StateMachine {
     }
 
     private func read(_ request: RangeRequest) -> RangeResult {
-        request.isOfPast ? RangeResult(items: [], more: false, count: 0) : view.range(request)
+        request.readsPastRevision ? RangeResult(items: [], more: false, count: 0) : view.range(request)
     }
 }
 
@@ -104,14 +104,14 @@ extension OrderedTree {
 
     func satisfies(_ compare: Compare) -> Bool {
         if let key = compare.range.single { return Self.holds(compare, get(key)) }
-        var found = false
-        var all = true
+        var hasRecords = false
+        var allHold = true
         forEach(compare.range) { record in
-            found = true
-            all = Self.holds(compare, record)
-            return all
+            hasRecords = true
+            allHold = Self.holds(compare, record)
+            return allHold
         }
-        return found ? all : Self.holds(compare, nil)
+        return hasRecords ? allHold : Self.holds(compare, nil)
     }
 
     private static func holds(_ compare: Compare, _ record: KeyValue?) -> Bool {

@@ -55,17 +55,17 @@ package struct StateMachine: Sendable {
 
     /// Applies the next entry of the log. Its index must follow the applied index.
     package mutating func apply(_ entry: Entry) -> Applied {
-        apply(ReadEntry(entry))
+        apply(DecodedEntry(entry))
     }
 
-    mutating func apply(_ read: ReadEntry) -> Applied {
-        let entry = read.entry
+    mutating func apply(_ decoded: DecodedEntry) -> Applied {
+        let entry = decoded.entry
         precondition(entry.index == appliedIndex.next, "applied \(appliedIndex), given \(entry.index)")
         appliedIndex = entry.index
         appliedTerm = entry.term
-        if let time = read.logTime { logTime = max(logTime, time) }
-        switch read.content {
-        case .nothing: return Applied(index: entry.index, id: nil, outcome: .done(revision), events: [])
+        if let time = decoded.logTime { logTime = max(logTime, time) }
+        switch decoded.content {
+        case .noCommand: return Applied(index: entry.index, id: nil, outcome: .done(revision), events: [])
         case .refused(let refusal):
             return Applied(index: entry.index, id: nil, outcome: .refused(refusal), events: [])
         case .proposal(let proposal): return apply(proposal, of: entry)
@@ -75,7 +75,7 @@ package struct StateMachine: Sendable {
     private mutating func apply(_ proposal: ClientProposal, of entry: Entry) -> Applied {
         if entry.isFenced { return Applied(index: entry.index, id: proposal.id, outcome: .fenced, events: []) }
         if case .expireSessions = proposal.command, entry.fence != nil {
-            return expireUnasked(proposal, at: entry.index)
+            return expireWithoutSession(proposal, at: entry.index)
         }
         return execute(proposal, at: entry.index)
     }
@@ -86,7 +86,7 @@ package struct StateMachine: Sendable {
         if case .openSession = proposal.command {
             return Applied(index: index, id: id, outcome: openSession(id.client), events: [])
         }
-        if let known = sessions.known(id) { return Applied(index: index, id: id, outcome: known, events: []) }
+        if let priorOutcome = sessions.priorOutcome(id) { return Applied(index: index, id: id, outcome: priorOutcome, events: []) }
         var change = Change(at: revision.next)
         let outcome = perform(proposal.command, &change, seed: index)
         publish(change)
@@ -152,7 +152,7 @@ extension StateMachine {
 
     /// Executes a leader's expiry command without a session. It is idempotent, and must work when the session table is
     /// full.
-    private mutating func expireUnasked(_ proposal: ClientProposal, at index: LogIndex) -> Applied {
+    private mutating func expireWithoutSession(_ proposal: ClientProposal, at index: LogIndex) -> Applied {
         var change = Change(at: revision.next)
         let outcome = perform(proposal.command, &change, seed: index)
         return Applied(index: index, id: proposal.id, outcome: outcome, events: [])
@@ -177,12 +177,12 @@ struct Change {
 }
 
 extension StateMachine {
-    /// Stores a record and returns the previous one. `complete` copies the fields that carry over from the old record.
+    /// Stores a record and returns the previous one. `carryOver` copies the fields that carry over from the old record.
     mutating func put(
-        _ wanted: KeyValue, _ change: inout Change, _ complete: (inout KeyValue, KeyValue) -> Void
+        _ newRecord: KeyValue, _ change: inout Change, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> KeyValue? {
-        var record = wanted
-        let previous = tree.put(&record, complete)
+        var record = newRecord
+        let previous = tree.put(&record, carryOver)
         account(added: record, removed: previous)
         if let previous { leases.detach(previous.key, from: previous.lease) }
         leases.attach(record.key, to: record.lease)

@@ -28,35 +28,35 @@ package struct StateTroubles: Hashable, Sendable {
 /// Reports of wrong states.
 struct TroubleReports: Sendable {
     static let reportIntervalMilliseconds: Int64 = 1000
-    static let freshMilliseconds = 3 * reportIntervalMilliseconds
+    static let reportLifetimeMilliseconds = 3 * reportIntervalMilliseconds
     /// On the leader: the members that reported their own state as wrong, and when each report expires.
-    private var others: [PeerID: Int64] = [:]
+    private var reportExpiries: [PeerID: Int64] = [:]
     /// On a follower: the leader's latest report.
-    private var heard = StateTroubles()
-    private var heardUntil = Int64.min
+    private var leaderReport = StateTroubles()
+    private var leaderReportExpiry = Int64.min
     /// The last report that was sent, and when.
-    var told = StateTroubles()
-    var toldAt = Int64.min
+    var lastSent = StateTroubles()
+    var lastSentAt = Int64.min
 
-    mutating func hear(isWrong: Bool, from peer: PeerID, at now: Int64) {
-        others[peer] = isWrong ? now + Self.freshMilliseconds : nil
+    mutating func receive(isWrong: Bool, from peer: PeerID, at now: Int64) {
+        reportExpiries[peer] = isWrong ? now + Self.reportLifetimeMilliseconds : nil
     }
 
-    mutating func hear(_ troubles: StateTroubles, at now: Int64) {
-        heard = troubles
-        heardUntil = now + Self.freshMilliseconds
+    mutating func receive(_ troubles: StateTroubles, at now: Int64) {
+        leaderReport = troubles
+        leaderReportExpiry = now + Self.reportLifetimeMilliseconds
     }
 
-    func ofOthers(at now: Int64) -> [PeerID] {
-        others.isEmpty ? [] : others.filter { now < $0.value }.keys.sorted()
+    func wrongFollowers(at now: Int64) -> [PeerID] {
+        reportExpiries.isEmpty ? [] : reportExpiries.filter { now < $0.value }.keys.sorted()
     }
 
-    func fromLeader(at now: Int64) -> StateTroubles { now < heardUntil ? heard : StateTroubles() }
+    func fromLeader(at now: Int64) -> StateTroubles { now < leaderReportExpiry ? leaderReport : StateTroubles() }
 
     /// Forgets the reports after a change of leadership, so that everything is reported again.
     mutating func forget() {
-        others = [:]
-        (told, toldAt) = (StateTroubles(), .min)
+        reportExpiries = [:]
+        (lastSent, lastSentAt) = (StateTroubles(), .min)
     }
 }
 
@@ -65,8 +65,8 @@ extension ReplicaCore {
     package var stateTroubles: StateTroubles {
         var known =
             raft.isLeader
-            ? StateTroubles(wrong: troubles.ofOthers(at: now), isUndecided: agreement.undecidedAt != nil)
-            : troubles.fromLeader(at: now)
+            ? StateTroubles(wrong: troubleReports.wrongFollowers(at: now), isUndecided: stateAgreement.undecidedAt != nil)
+            : troubleReports.fromLeader(at: now)
         known.set(id, isWrong: isQuarantined)
         return known
     }
@@ -76,27 +76,27 @@ extension ReplicaCore {
     mutating func reportTroubles() {
         guard let leader = raft.leader else { return }
         let isLeading = leader == id
-        let news = isLeading ? stateTroubles : StateTroubles(wrong: isQuarantined ? [id] : [])
-        let hasChanged = news != troubles.told
-        guard hasChanged || (!news.isEmpty && now - troubles.toldAt >= TroubleReports.reportIntervalMilliseconds) else {
+        let report = isLeading ? stateTroubles : StateTroubles(wrong: isQuarantined ? [id] : [])
+        let hasChanged = report != troubleReports.lastSent
+        guard hasChanged || (!report.isEmpty && now - troubleReports.lastSentAt >= TroubleReports.reportIntervalMilliseconds) else {
             return
         }
-        (troubles.told, troubles.toldAt) = (news, now)
-        for peer in isLeading ? raft.configuration.withData.peers : [leader] where peer != id {
-            output.messages.append(Envelope(to: peer, .stateTroubles(news)))
+        (troubleReports.lastSent, troubleReports.lastSentAt) = (report, now)
+        for peer in isLeading ? raft.configuration.withoutWitness.peers : [leader] where peer != id {
+            output.messages.append(Envelope(to: peer, .stateTroubles(report)))
         }
     }
 
     /// Handles a report: on the leader, a member's report about itself; on a follower, the leader's report about all
     /// members.
-    mutating func hear(_ news: StateTroubles, from peer: PeerID) {
+    mutating func receiveTroubles(_ report: StateTroubles, from peer: PeerID) {
         if raft.isLeader {
-            guard raft.configuration.withData.contains(peer) else { return }
-            troubles.hear(isWrong: news.wrong.contains(peer), from: peer, at: now)
+            guard raft.configuration.withoutWitness.contains(peer) else { return }
+            troubleReports.receive(isWrong: report.wrong.contains(peer), from: peer, at: now)
         } else if peer == raft.leader {
-            var news = news
-            news.wrong.removeAll { !raft.configuration.contains($0) }
-            troubles.hear(news, at: now)
+            var report = report
+            report.wrong.removeAll { !raft.configuration.contains($0) }
+            troubleReports.receive(report, at: now)
         }
     }
 }

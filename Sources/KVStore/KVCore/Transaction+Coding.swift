@@ -8,6 +8,7 @@ extension ByteWriter {
         put(list: txn.failure) { $0.put($1) }
     }
 
+    /// Writes the lower key and a tag: 0 for no upper bound, 1 followed by the upper key, or 2 for a single key.
     package mutating func put(_ range: KeyRange) {
         put(range.lower.bytes)
         if range.single != nil {
@@ -110,6 +111,7 @@ extension ByteReader {
     mutating func putRequest() throws(DecodeError) -> PutRequest {
         var request = PutRequest(key: Key(try data()), value: try data(), lease: LeaseID(rawValue: try signed()))
         let flags = try byte()
+        // Only the three bits below are defined.
         guard flags < 8 else { throw DecodeError() }
         request.returnPrevious = flags & 1 != 0
         request.keepsValue = flags & 2 != 0
@@ -126,6 +128,7 @@ extension ByteReader {
         request.sortTarget = target
         request.sortOrder = order
         let flags = try byte()
+        // Only the two bits below are defined.
         guard flags < 4 else { throw DecodeError() }
         request.keysOnly = flags & 1 != 0
         request.countOnly = flags & 2 != 0

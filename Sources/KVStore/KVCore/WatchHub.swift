@@ -52,19 +52,19 @@ package struct WatchHub: Sendable {
         var after: Revision
         var isCancelled = false
     }
-    private var singles: [Key: Single] = [:]
+    private var keyWatches: [Key: KeyWatches] = [:]
     /// Range watches in order of ID. Cancelled ones are removed in batches.
-    private var ranges: [Watch] = []
+    private var rangeWatches: [Watch] = []
     private var cancelledRanges = 0
 
     /// The watches of one key. Cancelled ones are no longer in `watches`, and are removed here in batches.
-    private struct Single: Sendable {
+    private struct KeyWatches: Sendable {
         var ids: [WatchID] = []
         var cancelled = 0
     }
     private var watches: [WatchID: Watch] = [:]
     /// The revision that `progress` last reported.
-    private var told = Revision.zero
+    private var lastProgress = Revision.zero
 
     package init() {}
 
@@ -90,7 +90,7 @@ package struct WatchHub: Sendable {
                 notices.append(WatchNotice(watch: id, delivery: .events(revision: item.revision, events)))
             }
         }
-        if state.revision >= after ?? .zero {
+        if state.revision >= (after ?? .zero) {
             notices.append(WatchNotice(watch: id, delivery: .progress(state.revision)))
         }
         return notices
@@ -99,19 +99,19 @@ package struct WatchHub: Sendable {
     private mutating func register(_ watch: Watch) {
         watches[watch.id] = watch
         if let key = watch.range.single {
-            singles[key, default: Single()].ids.append(watch.id)
+            keyWatches[key, default: KeyWatches()].ids.append(watch.id)
         } else {
-            ranges.insert(watch, at: place(of: watch.id))
+            rangeWatches.insert(watch, at: position(of: watch.id))
         }
     }
 
     /// The position of the first range watch whose ID is not below this one. A new watch nearly always comes last.
-    private func place(of id: WatchID) -> Int {
-        guard let last = ranges.last, last.id >= id else { return ranges.count }
-        var (low, high) = (0, ranges.count)
+    private func position(of id: WatchID) -> Int {
+        guard let last = rangeWatches.last, last.id >= id else { return rangeWatches.count }
+        var (low, high) = (0, rangeWatches.count)
         while low < high {
             let middle = (low + high) / 2
-            if ranges[middle].id < id { low = middle + 1 } else { high = middle }
+            if rangeWatches[middle].id < id { low = middle + 1 } else { high = middle }
         }
         return low
     }
@@ -119,18 +119,18 @@ package struct WatchHub: Sendable {
     package mutating func cancel(_ id: WatchID) {
         guard let watch = watches.removeValue(forKey: id) else { return }
         guard let key = watch.range.single else {
-            ranges[place(of: id)].isCancelled = true
+            rangeWatches[position(of: id)].isCancelled = true
             cancelledRanges += 1
             // Cancelled watches are removed together once they are more than half, which keeps each cancellation cheap.
-            guard cancelledRanges > ranges.count / 2 else { return }
-            ranges.removeAll(where: \.isCancelled)
+            guard cancelledRanges > rangeWatches.count / 2 else { return }
+            rangeWatches.removeAll(where: \.isCancelled)
             cancelledRanges = 0
             return
         }
-        singles[key]?.cancelled += 1
-        guard let single = singles[key], single.cancelled > single.ids.count / 2 else { return }
-        let left = single.ids.filter { watches[$0] != nil }
-        singles[key] = left.isEmpty ? nil : Single(ids: left)
+        keyWatches[key]?.cancelled += 1
+        guard let single = keyWatches[key], single.cancelled > single.ids.count / 2 else { return }
+        let remaining = single.ids.filter { watches[$0] != nil }
+        keyWatches[key] = remaining.isEmpty ? nil : KeyWatches(ids: remaining)
     }
 
     /// The notices for the events of one revision. Watchers that get the same events share one array, so that its
@@ -139,7 +139,7 @@ package struct WatchHub: Sendable {
         guard !watches.isEmpty else { return [] }
         var notices: [WatchNotice] = []
         var last: (range: KeyRange, hits: [KVEvent])?
-        for watch in ranges where revision > watch.after && !watch.isCancelled {
+        for watch in rangeWatches where revision > watch.after && !watch.isCancelled {
             let hits: [KVEvent]
             if let last, last.range == watch.range {
                 hits = last.hits
@@ -151,7 +151,7 @@ package struct WatchHub: Sendable {
                 notices.append(WatchNotice(watch: watch.id, delivery: .events(revision: revision, hits)))
             }
         }
-        return singles.isEmpty ? notices : notices + singleNotices(revision, events)
+        return keyWatches.isEmpty ? notices : notices + keyWatchNotices(revision, events)
     }
 
     private static func hits(_ events: [KVEvent], _ range: KeyRange) -> [KVEvent] {
@@ -159,14 +159,14 @@ package struct WatchHub: Sendable {
         return events.filter { range.contains($0.current.key) }
     }
 
-    private func singleNotices(_ revision: Revision, _ events: [KVEvent]) -> [WatchNotice] {
+    private func keyWatchNotices(_ revision: Revision, _ events: [KVEvent]) -> [WatchNotice] {
         var hits: [(ids: [WatchID], events: [KVEvent])] = []
-        var places: [Key: Int] = [:]
+        var positions: [Key: Int] = [:]
         for event in events {
             let key = event.current.key
-            if let place = places[key] { hits[place].events.append(event); continue }
-            guard let ids = singles[key]?.ids else { continue }
-            places[key] = hits.count
+            if let position = positions[key] { hits[position].events.append(event); continue }
+            guard let ids = keyWatches[key]?.ids else { continue }
+            positions[key] = hits.count
             hits.append((ids, [event]))
         }
         var notices: [WatchNotice] = []
@@ -182,8 +182,8 @@ package struct WatchHub: Sendable {
 
     /// Returns a progress notice for each watcher, if the store has advanced since the last call.
     package mutating func progress(_ revision: Revision) -> [WatchNotice] {
-        guard revision > told, !watches.isEmpty else { return [] }
-        told = revision
+        guard revision > lastProgress, !watches.isEmpty else { return [] }
+        lastProgress = revision
         let current = watches.values.filter { revision >= $0.after }.map(\.id).sorted()
         return current.map { WatchNotice(watch: $0, delivery: .progress(revision)) }
     }

@@ -2,13 +2,13 @@
 // rule for duplicates is etcd's: two puts of the same key are allowed only in the `success` and `failure` branches of
 // the same transaction.
 
-enum TxnShape {
+enum TxnValidator {
     static let depthMax = 8
 
     static func check(_ txn: Txn) -> Refusal? {
         var total = 0
-        if let refusal = measure(txn, depth: 0, &total) { return refusal }
-        for branch in [txn.success, txn.failure] where !isAlone(branch) {
+        if let refusal = checkLimits(txn, depth: 0, &total) { return refusal }
+        for branch in [txn.success, txn.failure] where !isTrivial(branch) {
             if writes(of: branch) == nil { return .duplicateKey }
         }
         return nil
@@ -16,13 +16,13 @@ enum TxnShape {
 
     /// Whether the branch is empty or a single plain operation, as in nearly every transaction. It then cannot write a
     /// key twice.
-    private static func isAlone(_ branch: [Op]) -> Bool {
+    private static func isTrivial(_ branch: [Op]) -> Bool {
         guard branch.count <= 1 else { return false }
         if case .txn? = branch.first { return false }
         return true
     }
 
-    private static func measure(_ txn: Txn, depth: Int, _ total: inout Int) -> Refusal? {
+    private static func checkLimits(_ txn: Txn, depth: Int, _ total: inout Int) -> Refusal? {
         guard depth < depthMax else { return .nestedTooDeep }
         total += txn.compares.count + txn.success.count + txn.failure.count
         guard total <= StateMachine.operationsMax else { return .tooManyOperations }
@@ -30,7 +30,7 @@ enum TxnShape {
             switch op {
             case .put(let request) where request.key.bytes.isEmpty: return .emptyKey
             case .txn(let nested):
-                if let refusal = measure(nested, depth: depth + 1, &total) { return refusal }
+                if let refusal = checkLimits(nested, depth: depth + 1, &total) { return refusal }
             default: continue
             }
         }
@@ -48,14 +48,14 @@ enum TxnShape {
         var all = Writes()
         for case .delete(let range, _) in ops { all.deletes.append(range) }
         for case .txn(let nested) in ops {
-            guard let then = writes(of: nested.success), let otherwise = writes(of: nested.failure) else { return nil }
-            for key in then.puts where all.puts.contains(key) || all.deletes(key) { return nil }
-            for key in otherwise.puts {
+            guard let onSuccess = writes(of: nested.success), let onFailure = writes(of: nested.failure) else { return nil }
+            for key in onSuccess.puts where all.puts.contains(key) || all.deletes(key) { return nil }
+            for key in onFailure.puts {
                 if all.puts.contains(key) || all.deletes(key) { return nil }
             }
-            all.puts.formUnion(then.puts)
-            all.puts.formUnion(otherwise.puts)
-            all.deletes += then.deletes + otherwise.deletes
+            all.puts.formUnion(onSuccess.puts)
+            all.puts.formUnion(onFailure.puts)
+            all.deletes += onSuccess.deletes + onFailure.deletes
         }
         for case .put(let request) in ops {
             if all.deletes(request.key) || !all.puts.insert(request.key).inserted { return nil }

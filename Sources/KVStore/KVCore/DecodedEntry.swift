@@ -3,15 +3,15 @@
 import Raft
 
 /// A log entry with its decoded command, so that it is decoded only once.
-struct ReadEntry: Sendable {
+struct DecodedEntry: Sendable {
     enum Content: Sendable {
         /// The entry has no command, for example because it is a configuration.
-        case nothing
+        case noCommand
         case refused(Refusal)
         case proposal(ClientProposal)
     }
     let entry: Entry
-    private(set) var content = Content.nothing
+    private(set) var content = Content.noCommand
     /// The log time that the leader recorded in the entry.
     private(set) var logTime: Int64?
 
@@ -39,33 +39,33 @@ struct ReadEntry: Sendable {
 
 extension StateMachine {
     /// An upper bound on the keys that the entry deletes or visits through ranges and leases. Single keys do not count.
-    func work(_ read: ReadEntry) -> Int {
-        guard case .proposal(let proposal) = read.content, !read.entry.isFenced else { return 0 }
+    func estimatedWork(_ decoded: DecodedEntry) -> Int {
+        guard case .proposal(let proposal) = decoded.content, !decoded.entry.isFenced else { return 0 }
         switch proposal.command {
         // Nearly all transactions name their keys, and need no further estimate.
         case .txn(let txn), .authorizedTxn(let txn, _):
-            let keys = work(txn)
-            return keys > 0 && TxnShape.check(txn) == nil ? keys : 0
+            let keys = estimatedWork(txn)
+            return keys > 0 && TxnValidator.check(txn) == nil ? keys : 0
         case .revokeLease(let id): return leases[id]?.keys.count ?? 0
         case .expireLeases(let ids): return ids.reduce(0) { $0 + (leases[$1]?.keys.count ?? 0) }
         default: return 0
         }
     }
 
-    private func work(_ txn: Txn) -> Int {
-        txn.compares.reduce(0) { $0 + work($1.range) } + work(txn.success) + work(txn.failure)
+    private func estimatedWork(_ txn: Txn) -> Int {
+        txn.compares.reduce(0) { $0 + estimatedWork($1.range) } + estimatedWork(txn.success) + estimatedWork(txn.failure)
     }
 
-    private func work(_ ops: [Op]) -> Int {
+    private func estimatedWork(_ ops: [Op]) -> Int {
         ops.reduce(0) { sum, op in
             switch op {
-            case .txn(let nested): sum + work(nested)
-            case .delete(let range, _): sum + work(range)
-            case .range(let request): sum + work(request.range)
+            case .txn(let nested): sum + estimatedWork(nested)
+            case .delete(let range, _): sum + estimatedWork(range)
+            case .range(let request): sum + estimatedWork(request.range)
             case .put: sum
             }
         }
     }
 
-    private func work(_ range: KeyRange) -> Int { range.single == nil ? tree.count(range) : 0 }
+    private func estimatedWork(_ range: KeyRange) -> Int { range.single == nil ? tree.count(range) : 0 }
 }

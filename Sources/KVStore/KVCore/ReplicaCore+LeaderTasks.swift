@@ -1,0 +1,149 @@
+// The leader's background tasks: advance log time, expire leases and idle sessions, compact history, and add
+// the initial members to the member directory. Each proposal carries the leader's term, so that it has no effect once
+// the leader is deposed.
+import Raft
+
+/// The schedule of the tasks, and the leader's source of log time (the store's replicated clock).
+struct LeaderTasks: Sendable {
+    /// The interval between two rounds of the tasks.
+    static let periodMilliseconds: Int64 = 500
+    /// The interval at which log time is recorded while leases exist, and at which the witness gets the member
+    /// directory.
+    static let logTimeIntervalMilliseconds: Int64 = 5000
+    /// The interval between progress notices to watchers.
+    static let progressIntervalMilliseconds: Int64 = 1000
+    /// The maximum number of leases that one command expires.
+    static let leasesPerExpiryMax = 1024
+    /// The term that this replica leads; nil while it does not.
+    private var term: Term?
+    /// The log time at the moment when this leader began.
+    private var logTimeAtTermStart: Int64 = 0
+    /// The leader's own clock at that moment.
+    private var clockAtTermStart: Int64
+    // The times at which the tasks are next due.
+    var nextRound: Int64
+    var nextCompaction: Int64
+    var nextLogTimeEntry: Int64
+    var nextDirectory: Int64
+    var revisions = RevisionSamples()
+    /// When watchers were last sent a progress notice.
+    var progressSentAt: Int64 = 0
+    /// Whether some member's state has not been compared since it was read from disk.
+    var needsStateComparison = false
+
+    init(now: Int64) {
+        clockAtTermStart = now
+        nextRound = now
+        nextCompaction = now
+        nextLogTimeEntry = now
+        nextDirectory = now
+    }
+
+    /// Restarts log time from its last value when a term as leader begins. Call it before the leader timestamps an
+    /// entry. The current partial millisecond is not counted, or many short terms would add up and expire leases early.
+    mutating func leadershipChanged(leading term: Term?, logTime: Int64, now: Int64) {
+        if term != nil, term != self.term {
+            logTimeAtTermStart = logTime
+            clockAtTermStart = now + 1
+            nextRound = now
+            nextLogTimeEntry = now + Self.logTimeIntervalMilliseconds
+            revisions = RevisionSamples()
+        }
+        self.term = term
+    }
+
+    /// The log time of an entry that is appended now.
+    func currentLogTime(_ logTime: Int64, now: Int64) -> Int64 { max(logTime, logTimeAtTermStart &+ max(0, now - clockAtTermStart)) }
+}
+
+extension ReplicaCore {
+    /// Runs the tasks that are due; called on each tick. A follower only sends progress notices to its watchers.
+    mutating func runLeaderTasks() {
+        if now - leaderTasks.progressSentAt >= LeaderTasks.progressIntervalMilliseconds, !isLoadingState {
+            leaderTasks.progressSentAt = now
+            output.notices += watchHub.progress(state.revision)
+        }
+        guard raft.isLeader, case .leading? = reportedRole, now >= leaderTasks.nextRound else { return }
+        leaderTasks.nextRound = now + LeaderTasks.periodMilliseconds
+        let currentLogTime = leaderTasks.currentLogTime(state.logTime, now: now)
+        expireLeases(currentLogTime)
+        expireIdleSessions(currentLogTime)
+        recordLogTime(currentLogTime)
+        proposeStateComparison()
+        compactHistory()
+        registerInitialMembers()
+        raiseVersion()
+        if now >= leaderTasks.nextDirectory {
+            leaderTasks.nextDirectory = now + LeaderTasks.logTimeIntervalMilliseconds
+            sendDirectoryToWitness()
+        }
+    }
+
+    private mutating func expireLeases(_ currentLogTime: Int64) {
+        let ids = state.leases.expired(at: currentLogTime)
+        guard !ids.isEmpty, !isLeaderTaskPending({ if case .expireLeases = $0 { true } else { false } }) else { return }
+        proposeLeaderTask(.expireLeases(Array(ids.prefix(LeaderTasks.leasesPerExpiryMax))))
+    }
+
+    private mutating func expireIdleSessions(_ currentLogTime: Int64) {
+        let idle = min(
+            limits.sessionIdleMilliseconds, state.sessions.isFull ? limits.sessionIdleWhenFullMilliseconds : .max)
+        let ids = state.sessions.expired(at: currentLogTime, idle: idle)
+        guard !ids.isEmpty, !isLeaderTaskPending({ if case .expireSessions = $0 { true } else { false } }) else { return }
+        proposeLeaderTask(.expireSessions(ids, idleMilliseconds: idle))
+    }
+
+    /// While leases exist, records log time in the log regularly, so that a new leader resumes close to this value.
+    private mutating func recordLogTime(_ currentLogTime: Int64) {
+        guard now >= leaderTasks.nextLogTimeEntry else { return }
+        leaderTasks.nextLogTimeEntry = now + LeaderTasks.logTimeIntervalMilliseconds
+        if !state.leases.leases.isEmpty, currentLogTime - state.logTime >= LeaderTasks.logTimeIntervalMilliseconds / 2 {
+            proposeLeaderTask(.tick)
+        }
+    }
+
+    /// Proposes an entry after which all members report their state hashes. One such entry serves all requests for a
+    /// comparison so far.
+    private mutating func proposeStateComparison() {
+        guard leaderTasks.needsStateComparison, !isLeaderTaskPending({ if case .tick = $0 { true } else { false } }) else { return }
+        leaderTasks.needsStateComparison = false
+        proposeLeaderTask(.tick)
+    }
+
+    /// Proposes a compaction when the `CompactionPolicy` calls for one.
+    private mutating func compactHistory() {
+        guard now >= leaderTasks.nextCompaction else { return }
+        leaderTasks.nextCompaction = now &+ limits.compaction.periodMilliseconds
+        let target: Revision?
+        switch limits.compaction {
+        case .never: target = nil
+        case .age(let age): target = leaderTasks.revisions.record(state.revision, now: now, age: age)
+        case .revisions(let count): target = Revision(state.revision.rawValue &- max(0, count))
+        }
+        if let target, target > state.compactRevision { proposeLeaderTask(.compact(target)) }
+    }
+
+    /// Adds an initial member to the directory once it has stored an entry. From then on it must not start with an
+    /// empty disk (`tookPart`).
+    private mutating func registerInitialMembers() {
+        let isPending = isLeaderTaskPending { if case .setMember = $0 { true } else { false } }
+        guard !isPending else { return }
+        for member in initialMembers where raft.configuration.contains(member.id) && state.members[member.id] == nil {
+            if hasStoredEntry(member.id) { proposeLeaderTask(.setMember(member)) }
+        }
+    }
+
+    /// Whether the peer is known to have stored at least one entry.
+    private func hasStoredEntry(_ peer: PeerID) -> Bool {
+        peer == id || raft.followers.contains { $0.id == peer && $0.match > .zero }
+    }
+
+    /// Whether a member may have stored entries: a former member, or a voter in the directory. Founding members enter
+    /// the directory after their first stored entry, and later members are promoted after theirs. Nil while the state
+    /// with the directory has not been read.
+    package func tookPart(_ peer: PeerID) -> Bool? {
+        guard !isLoadingState else { return nil }
+        let configuration = raft.configuration
+        return configuration.former.contains(peer) || (configuration.isVoter(peer) && state.members[peer] != nil)
+    }
+}
