@@ -5,20 +5,20 @@ import Glibc
 /// An opened and locked data directory.
 package final class DataDirectory: Sendable {
     package let path: String
-    private let lock: Int32
+    private let lockDescriptor: Int32
 
     package init(_ path: String) throws(DiskError) {
         self.path = path
         try DataDirectory.make(path)
-        lock = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard lock >= 0 else { throw .failed("\(path)/lock: errno \(errno)") }
-        guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
-            close(lock)
+        lockDescriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard lockDescriptor >= 0 else { throw .failed("\(path)/lock: errno \(errno)") }
+        guard flock(lockDescriptor, LOCK_EX | LOCK_NB) == 0 else {
+            close(lockDescriptor)
             throw .locked("\(path) is in use by another process")
         }
     }
 
-    deinit { close(lock) }
+    deinit { close(lockDescriptor) }
 
     var logPath: String { path + "/raft.log" }
     var statePath: String { path + "/state.sqlite" }
@@ -27,9 +27,9 @@ package final class DataDirectory: Sendable {
         let suffix = access(path + "/state.sqlite.damaged", F_OK) == 0 ? ".damaged-2" : ".damaged"
         for name in ["state.sqlite", "state.sqlite-wal", "state.sqlite-shm"] {
             let file = "\(path)/\(name)"
-            let aside = file + suffix
-            if unlink(aside) != 0, errno != ENOENT { throw .errno(aside) }
-            if rename(file, aside) != 0, errno != ENOENT { throw .errno(file) }
+            let asidePath = file + suffix
+            if unlink(asidePath) != 0, errno != ENOENT { throw .errno(asidePath) }
+            if rename(file, asidePath) != 0, errno != ENOENT { throw .errno(file) }
         }
     }
 
@@ -41,18 +41,20 @@ package final class DataDirectory: Sendable {
         guard fsync(descriptor) == 0 else { throw .errno(path) }
     }
 
+    /// The file that records how far the log was durably saved; see `LogMark`.
     var markPath: String { path + "/raft.mark" }
     private var newMarkPath: String { markPath + ".new" }
 
     /// Opens `raft.mark`. If it is unreadable, opens a new file beside it instead. The old file stays until
     /// `replaceMark`, which is called once it is certain that other members can supply lost entries.
-    func openMark(_ read: @escaping ReadCall) throws(DiskError) -> (file: LogMarkFile, wasLost: Bool) {
+    func openMark(_ read: @escaping ReadCall) throws(DiskError) -> (file: LogMarkFile, wasUnreadable: Bool) {
         let mark = try LogMarkFile(path: markPath, read: read)
-        guard try mark.isLost() else { return (mark, false) }
+        guard try mark.isUnreadable() else { return (mark, false) }
         if unlink(newMarkPath) != 0, errno != ENOENT { throw .errno(newMarkPath) }
         return (try LogMarkFile(path: newMarkPath, read: read), true)
     }
 
+    /// Moves the new mark file that `openMark` created over the unreadable one.
     func replaceMark() throws(DiskError) {
         guard rename(newMarkPath, markPath) == 0 else { throw .errno(newMarkPath) }
         try Self.sync(path)
@@ -64,7 +66,7 @@ package final class DataDirectory: Sendable {
     var isNewborn: Bool { access(newbornPath, F_OK) == 0 }
 
     /// Creates the marker file of a member that started with an empty disk. Call it before the log has any entry.
-    func markNewborn() throws(DiskError) {
+    func createNewbornMarker() throws(DiskError) {
         let descriptor = open(newbornPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .errno(newbornPath) }
         close(descriptor)
@@ -72,22 +74,22 @@ package final class DataDirectory: Sendable {
     }
 
     /// Removes the marker file. If a power cut undoes this, the member only has to catch up again.
-    package func forgetNewborn() throws(DiskError) {
+    package func removeNewbornMarker() throws(DiskError) {
         guard unlink(newbornPath) == 0 || errno == ENOENT else { throw .errno(newbornPath) }
     }
 
     /// Makes a directory with its parents; an existing one stays as it is.
     package static func make(_ path: String) throws(DiskError) {
-        var made = ""
+        var partialPath = ""
         for part in path.split(separator: "/", omittingEmptySubsequences: true) {
-            made += made.isEmpty && !path.hasPrefix("/") ? String(part) : "/" + part
-            if mkdir(made, 0o700) != 0, errno != EEXIST { throw .failed("\(made): errno \(errno)") }
+            partialPath += partialPath.isEmpty && !path.hasPrefix("/") ? String(part) : "/" + part
+            if mkdir(partialPath, 0o700) != 0, errno != EEXIST { throw .failed("\(partialPath): errno \(errno)") }
         }
     }
 
     /// Throws if the directory has a log in an earlier format. That log cannot be read, and without it this member does
     /// not know how it voted.
-    func refuseOldLog() throws(DiskError) {
+    func rejectLegacyLog() throws(DiskError) {
         guard access(path + "/raft.sqlite", F_OK) != 0 else {
             throw .failed("\(path)/raft.sqlite is a log of an earlier format: remove the directory and join anew")
         }

@@ -23,6 +23,15 @@ package enum DiskError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
+/// SQLite's extended result codes `SQLITE_IOERR_*`. Swift does not import their C macros.
+enum SQLiteIOError {
+    static let read: Int32 = SQLITE_IOERR | (1 << 8)
+    static let shortRead: Int32 = SQLITE_IOERR | (2 << 8)
+    static let write: Int32 = SQLITE_IOERR | (3 << 8)
+    static let data: Int32 = SQLITE_IOERR | (32 << 8)
+    static let corruptFileSystem: Int32 = SQLITE_IOERR | (33 << 8)
+}
+
 /// One SQLite connection. It is `@unchecked Sendable` because its owner serializes all use with a lock.
 final class Database: @unchecked Sendable {
     /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
@@ -33,13 +42,11 @@ final class Database: @unchecked Sendable {
     private var statements: [String: Statement] = [:]
     /// A write or sync failed. This is fatal for the process, because a repeated sync would report success without
     /// making the data durable.
-    private var failure: String?
-    /// Set when a page could not be read. SQLite reads a page before it writes it, so `become` cannot overwrite this
-    /// file.
+    private var fatalFailure: String?
+    /// Set when a page could not be read. SQLite reads a page before it writes it, so `overwrite` fails on this file.
     var isUnreadable = false
-    /// SQLITE_IOERR_READ, SQLITE_IOERR_SHORT_READ, SQLITE_IOERR_DATA and SQLITE_IOERR_CORRUPTFS.
     private static let unreadableCodes: Set<Int32> = [
-        SQLITE_IOERR | 1 << 8, SQLITE_IOERR | 2 << 8, SQLITE_IOERR | 32 << 8, SQLITE_IOERR | 33 << 8
+        SQLiteIOError.read, SQLiteIOError.shortRead, SQLiteIOError.data, SQLiteIOError.corruptFileSystem
     ]
 
     /// `vfs` names the SQLite file layer to use; nil selects `PacedFiles`.
@@ -51,8 +58,8 @@ final class Database: @unchecked Sendable {
         handle = opened
         self.path = path
         try check(code)
-        guard !isReadOnly else { throw .failed("\(path) can only be read") }
-        try WALRepetition.run(path, vfs: vfs ?? PacedFiles.name)
+        guard !isReadOnly else { throw .failed("\(path) is read-only") }
+        try WALRewriter.run(path, vfs: vfs ?? PacedFiles.name)
         try check(tern_sqlite_no_checkpoint_on_close(handle))
         for pragma in [
             "locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=\(durability.rawValue)", "wal_autocheckpoint=0",
@@ -70,25 +77,25 @@ final class Database: @unchecked Sendable {
     var isReadOnly: Bool { sqlite3_db_readonly(handle, "main") == 1 }
 
     func execute(_ sql: String) throws(DiskError) {
-        try refuseAfterFailure()
+        try throwIfFailed()
         try check(sqlite3_exec(handle, sql, nil, nil, nil))
     }
 
-    private func refuseAfterFailure() throws(DiskError) {
-        if let failure { throw .failed(failure) }
+    private func throwIfFailed() throws(DiskError) {
+        if let fatalFailure { throw .failed(fatalFailure) }
     }
 
     /// Returns a prepared statement, ready for binding. Statements are cached by their text.
     func prepare(_ sql: String) throws(DiskError) -> Statement {
-        try refuseAfterFailure()
-        if let known = statements[sql] {
-            known.reset()
-            return known
+        try throwIfFailed()
+        if let cached = statements[sql] {
+            cached.reset()
+            return cached
         }
-        var made: OpaquePointer?
-        try check(sqlite3_prepare_v2(handle, sql, -1, &made, nil))
-        guard let made else { throw .failed("\(path): no statement in \(sql)") }
-        let statement = Statement(made, self)
+        var prepared: OpaquePointer?
+        try check(sqlite3_prepare_v2(handle, sql, -1, &prepared, nil))
+        guard let prepared else { throw .failed("\(path): no statement in \(sql)") }
+        let statement = Statement(prepared, self)
         statements[sql] = statement
         return statement
     }
@@ -109,7 +116,7 @@ final class Database: @unchecked Sendable {
     /// WAL.
     @discardableResult
     func checkpoint() throws(DiskError) -> Int {
-        try refuseAfterFailure()
+        try throwIfFailed()
         var pages: Int32 = 0
         var moved: Int32 = 0
         try check(sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &pages, &moved))
@@ -118,17 +125,18 @@ final class Database: @unchecked Sendable {
     }
 
     /// Overwrites this database with a copy of `other`, in one transaction. This also works if pages are corrupt.
-    func become(_ other: Database) throws(DiskError) {
-        try refuseAfterFailure()
+    func overwrite(with other: Database) throws(DiskError) {
+        try throwIfFailed()
         guard let copy = sqlite3_backup_init(handle, "main", other.handle, "main") else {
             try check(sqlite3_errcode(handle))
             throw .failed("\(path): cannot be replaced")
         }
-        let moved = sqlite3_backup_step(copy, -1), ended = sqlite3_backup_finish(copy)
-        try check(ended)
-        guard moved == SQLITE_DONE else { throw .failed("\(path): was not replaced: \(moved)") }
+        let stepCode = sqlite3_backup_step(copy, -1)  // -1 copies all pages.
+        try check(sqlite3_backup_finish(copy))
+        guard stepCode == SQLITE_DONE else { throw .failed("\(path): was not replaced: \(stepCode)") }
     }
 
+    /// Throws the `DiskError` that corresponds to a SQLite result code, unless the code means success.
     func check(_ code: Int32) throws(DiskError) {
         switch code {
         case SQLITE_OK, SQLITE_ROW, SQLITE_DONE: return
@@ -136,6 +144,7 @@ final class Database: @unchecked Sendable {
         }
         let text =
             "\(path): \(String(cString: sqlite3_errmsg(handle))) (\(sqlite3_extended_errcode(handle)), errno \(errno))"
+        // The low byte is the primary result code.
         switch code & 0xff {
         case SQLITE_FULL: throw .full(text)
         case SQLITE_IOERR where Self.unreadableCodes.contains(sqlite3_extended_errcode(handle)):
@@ -149,7 +158,7 @@ final class Database: @unchecked Sendable {
             throw .damaged(text)
         case SQLITE_BUSY, SQLITE_LOCKED: throw .locked(text)
         case SQLITE_IOERR:
-            failure = text
+            fatalFailure = text
             throw .failed(text)
         default: throw .failed(text)
         }

@@ -3,7 +3,7 @@
 import KVCore
 import Raft
 
-package struct FoundState: Sendable {
+package struct LoadedState: Sendable {
     package let store: StateStore
     package let machine: StateMachine
     /// The Raft configuration at the state's applied index.
@@ -12,34 +12,34 @@ package struct FoundState: Sendable {
     /// before anything is served.
     package let damage: String?
     /// Whether the state was damaged and is being rebuilt by replaying the complete log.
-    package let isRemade: Bool
+    package let isRebuilt: Bool
     /// Whether the directory held neither a state nor a log.
     package let isNew: Bool
 
     /// `log` is the log as it was when opened. `initial` lists the members of a new cluster. `anew` creates an empty
     /// state database in place of an unreadable file.
     package init(
-        _ opened: StateStore, _ log: LogStore.Found, initial: Configuration,
-        anew: (() throws(DiskError) -> StateStore)? = nil
+        _ opened: StateStore, _ log: LogStore.Contents, initial: Configuration,
+        anew recreateStore: (() throws(DiskError) -> StateStore)? = nil
     ) throws(DiskError) {
         var store = opened, loaded = try store.load()
-        if let anew, let reason = store.unreadable {
+        if let recreateStore, let reason = store.unreadableReason {
             // This call only checks: it throws if the member cannot get its state elsewhere. The file is then left in
             // place, because the next start may be able to read it.
             _ = try StateStart(loaded, store.copiedMembers(), log, initial)
-            store = try anew()
+            store = try recreateStore()
             store.requireRebuild(reason)
             loaded = try store.load()
         }
         let start = try StateStart(loaded, store.copiedMembers(), log, initial)
         self.store = store
         (machine, configuration) = (start.machine, start.configuration)
-        (damage, isRemade, isNew) = (start.damage, start.isRemade, start.isNew)
+        (damage, isRebuilt, isNew) = (start.damage, start.isRebuilt, start.isNew)
         // Store the members of a new cluster before the log gets its first entry.
         if isNew { try store.create(initial) }
         if let damage { store.requireRebuild(damage) }
-        if isRemade {
-            store.requireRebuild("made anew")
+        if isRebuilt {
+            store.requireRebuild("rebuilt from the log")
             try store.install(machine, configuration)
         }
         let applied = machine.counters.applied

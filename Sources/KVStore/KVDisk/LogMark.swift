@@ -11,7 +11,7 @@ package struct LogMark: Hashable, Sendable {
     package var vote: PeerID?
     package var index = LogIndex.zero
     /// The chained checksum of the log's entry at `index`; 0 if it is not known.
-    var chain: UInt64 = 0
+    var entryChecksum: UInt64 = 0
 }
 
 extension LogMark {
@@ -26,22 +26,22 @@ extension LogMark {
                 try reader.fixed(), try reader.fixed(), try reader.fixed(), try reader.fixed(), try reader.fixed(),
                 try reader.fixed()
             ]
-            // The words are: format (1), term, vote + 1 (0 for no vote), index, chain, checksum.
-            guard words[5] == LogMark.sum(words[0..<5]), words[0] == 1 else { return nil }
+            // The words are: format (1), term, vote + 1 (0 for no vote), index, the entry's checksum, own checksum.
+            guard words[5] == LogMark.checksum(words[0..<5]), words[0] == 1 else { return nil }
             let vote = words[2] == 0 ? nil : PeerID(words[2] &- 1)
-            self.init(term: Term(words[1]), vote: vote, index: LogIndex(words[3]), chain: words[4])
+            self.init(term: Term(words[1]), vote: vote, index: LogIndex(words[3]), entryChecksum: words[4])
         } catch { return nil }
     }
 
     func encode() -> [UInt8] {
-        let words: [UInt64] = [1, term.rawValue, vote.map { $0.rawValue &+ 1 } ?? 0, index.rawValue, chain]
+        let words: [UInt64] = [1, term.rawValue, vote.map { $0.rawValue &+ 1 } ?? 0, index.rawValue, entryChecksum]
         var writer = ByteWriter(capacity: Self.bytes)
         for word in words { writer.put(fixed: word) }
-        writer.put(fixed: LogMark.sum(words[...]))
+        writer.put(fixed: LogMark.checksum(words[...]))
         return writer.bytes
     }
 
-    private static func sum(_ words: ArraySlice<UInt64>) -> UInt64 {
+    private static func checksum(_ words: ArraySlice<UInt64>) -> UInt64 {
         var hash = Hash64()
         for word in words { hash.add(word) }
         return hash.value
@@ -53,11 +53,11 @@ extension LogMark {
 final class LogMarkFile: Sendable {
     private let descriptor: Int32
     private let path: String
-    private let call: ReadCall
+    private let readCall: ReadCall
 
-    init(path: String, read: @escaping ReadCall = FileReading.real) throws(DiskError) {
+    init(path: String, read: @escaping ReadCall = FileReading.systemRead) throws(DiskError) {
         self.path = path
-        call = read
+        readCall = read
         descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .failed("\(path): errno \(errno)") }
     }
@@ -66,14 +66,14 @@ final class LogMarkFile: Sendable {
 
     func read() -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: LogMark.bytes)
-        return call(descriptor, &bytes, bytes.count, 0) == bytes.count ? bytes : nil
+        return readCall(descriptor, &bytes, bytes.count, 0) == bytes.count ? bytes : nil
     }
 
     /// Whether the mark is unreadable. A damaged log then cannot be distinguished from an intact one.
-    func isLost() throws(DiskError) -> Bool {
+    func isUnreadable() throws(DiskError) -> Bool {
         var byte: UInt8 = 0
-        while call(descriptor, &byte, 1, 0) < 0 {
-            if FileReading.isLoss(errno) { return true }
+        while readCall(descriptor, &byte, 1, 0) < 0 {
+            if FileReading.isDataLoss(errno) { return true }
             guard errno == EINTR else { throw .errno("\(path): read") }
         }
         return false

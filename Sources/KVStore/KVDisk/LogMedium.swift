@@ -11,11 +11,11 @@ package protocol LogMediumSegment: AnyObject {
     /// Returns the segment's bytes from the beginning. A part at the end that was never written may be missing.
     func read() throws(DiskError) -> [UInt8]
     /// The segment's bytes with zeros in place of unreadable ones, and the number of unreadable bytes.
-    func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int)
+    func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int)
 }
 
 extension LogMediumSegment {
-    package func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int) { (try read(), 0) }
+    package func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int) { (try read(), 0) }
 }
 
 /// The storage of one log: its numbered segments and its `LogMark`.

@@ -5,11 +5,11 @@ import KVCore
 import Raft
 
 /// The header of a segment: everything that a reader needs to know about earlier segments.
-struct LogHead: Hashable, Sendable {
+struct SegmentHeader: Hashable, Sendable {
     static let format: UInt64 = 1
     var number: UInt64
     /// The chained checksum at the end of the previous segment.
-    var previous: UInt64
+    var previousChecksum: UInt64
     var hardState: HardState
     var base: EntryID
     /// The last entry before this segment.
@@ -17,9 +17,9 @@ struct LogHead: Hashable, Sendable {
 }
 
 enum LogRecord: Hashable, Sendable {
-    case head(LogHead)
+    case header(SegmentHeader)
     /// The term, vote and commit index.
-    case hard(HardState)
+    case hardState(HardState)
     /// A log entry. It replaces all earlier entries with the same or a higher index.
     case entry(Entry)
     /// The log is compacted up to and including this entry.
@@ -30,35 +30,41 @@ enum LogRecord: Hashable, Sendable {
 
 /// Records that are collected for one write.
 struct LogBatch {
-    /// The bytes around a record's body: 4 for the length, 1 for the kind and 8 for the checksum.
-    static let overheadBytes = 13
+    /// The size of the little-endian length that begins a record. The length counts only the body.
+    static let lengthBytes = 4
+    static let kindBytes = 1
+    /// The size of the little-endian checksum that ends a record. It covers the kind and the body.
+    static let checksumBytes = 8
+    /// The bytes around a record's body.
+    static let overheadBytes = lengthBytes + kindBytes + checksumBytes
     private var writer = ByteWriter()
-    private(set) var chain: UInt64
+    private(set) var checksum: UInt64
 
-    init(after chain: UInt64) { self.chain = chain }
+    init(after checksum: UInt64) { self.checksum = checksum }
 
     var bytes: [UInt8] { writer.bytes }
     var count: Int { writer.bytes.count }
 
     /// Empties the batch and keeps its capacity.
-    mutating func begin(after chain: UInt64) {
-        self.chain = chain
+    mutating func begin(after checksum: UInt64) {
+        self.checksum = checksum
         writer.bytes.removeAll(keepingCapacity: true)
     }
 
     mutating func add(_ record: LogRecord) {
         let start = writer.bytes.count
-        for _ in 0..<4 { writer.put(byte: 0) }
+        // The length is filled in once the body is written.
+        for _ in 0..<Self.lengthBytes { writer.put(byte: 0) }
         writer.put(record)
-        let length = UInt32(truncatingIfNeeded: writer.bytes.count - start - 5)
-        for i in 0..<4 { writer.bytes[start + i] = UInt8(truncatingIfNeeded: length >> UInt32(8 * i)) }
-        chain = writer.bytes.withUnsafeBytes {
-            LogBatch.chain(chain, UnsafeRawBufferPointer(rebasing: $0[(start + 4)...]))
+        let length = UInt32(truncatingIfNeeded: writer.bytes.count - start - Self.lengthBytes - Self.kindBytes)
+        for i in 0..<Self.lengthBytes { writer.bytes[start + i] = UInt8(truncatingIfNeeded: length >> UInt32(8 * i)) }
+        checksum = writer.bytes.withUnsafeBytes {
+            LogBatch.chainedChecksum(checksum, UnsafeRawBufferPointer(rebasing: $0[(start + Self.lengthBytes)...]))
         }
-        writer.put(fixed: chain)
+        writer.put(fixed: checksum)
     }
 
-    static func chain(_ previous: UInt64, _ record: UnsafeRawBufferPointer) -> UInt64 {
+    static func chainedChecksum(_ previous: UInt64, _ record: UnsafeRawBufferPointer) -> UInt64 {
         var hash = Hash64(seed: previous)
         hash.add(record)
         return hash.value
@@ -70,34 +76,35 @@ struct LogRecordReader {
     private let bytes: [UInt8]
     /// The offset of the next record.
     private(set) var position = 0
-    private(set) var chain: UInt64
+    private(set) var checksum: UInt64
     /// Set if the next record is intact but cannot be decoded, which means that a newer version of Tern wrote it.
-    private(set) var isForeign = false
+    private(set) var hasUnknownRecord = false
 
-    init(_ bytes: [UInt8], after chain: UInt64) {
+    init(_ bytes: [UInt8], after checksum: UInt64) {
         self.bytes = bytes
-        self.chain = chain
+        self.checksum = checksum
     }
 
     /// Reads the next record; nil if no intact record follows.
     mutating func next() -> LogRecord? {
         guard bytes.count - position >= LogBatch.overheadBytes else { return nil }
         var length = 0
-        for i in 0..<4 { length |= Int(bytes[position + i]) << (8 * i) }
-        let end = position + 5 + length
-        guard length > 0, end <= bytes.count - 8 else { return nil }
-        let check = bytes.withUnsafeBytes {
-            LogBatch.chain(chain, UnsafeRawBufferPointer(rebasing: $0[(position + 4)..<end]))
+        for i in 0..<LogBatch.lengthBytes { length |= Int(bytes[position + i]) << (8 * i) }
+        let kindOffset = position + LogBatch.lengthBytes
+        let end = kindOffset + LogBatch.kindBytes + length
+        guard length > 0, end <= bytes.count - LogBatch.checksumBytes else { return nil }
+        let expected = bytes.withUnsafeBytes {
+            LogBatch.chainedChecksum(checksum, UnsafeRawBufferPointer(rebasing: $0[kindOffset..<end]))
         }
         var stored: UInt64 = 0
-        for i in 0..<8 { stored |= UInt64(bytes[end + i]) << UInt64(8 * i) }
-        guard stored == check else { return nil }
-        guard let record = LogRecordReader.decode(Array(bytes[(position + 4)..<end])) else {
-            isForeign = true
+        for i in 0..<LogBatch.checksumBytes { stored |= UInt64(bytes[end + i]) << UInt64(8 * i) }
+        guard stored == expected else { return nil }
+        guard let record = LogRecordReader.decode(Array(bytes[kindOffset..<end])) else {
+            hasUnknownRecord = true
             return nil
         }
-        position = end + 8
-        chain = check
+        position = end + LogBatch.checksumBytes
+        checksum = expected
         return record
     }
 
@@ -113,15 +120,15 @@ struct LogRecordReader {
 extension ByteWriter {
     fileprivate mutating func put(_ record: LogRecord) {
         switch record {
-        case .head(let head):
+        case .header(let header):
             put(byte: 1)
-            put(fixed: LogHead.format)
-            put(fixed: head.number)
-            put(fixed: head.previous)
-            put(head.hardState)
-            put(head.base)
-            put(head.last)
-        case .hard(let state): put(byte: 2); put(state)
+            put(fixed: SegmentHeader.format)
+            put(fixed: header.number)
+            put(fixed: header.previousChecksum)
+            put(header.hardState)
+            put(header.base)
+            put(header.last)
+        case .hardState(let state): put(byte: 2); put(state)
         case .entry(let entry): put(byte: 3); put(entry)
         case .base(let id): put(byte: 4); put(id)
         case .reset(let id): put(byte: 5); put(id)
@@ -139,12 +146,12 @@ extension ByteReader {
     fileprivate mutating func logRecord() throws(DecodeError) -> LogRecord {
         switch try byte() {
         case 1:
-            guard try fixed() == LogHead.format else { throw DecodeError() }
-            return .head(
-                LogHead(
-                    number: try fixed(), previous: try fixed(), hardState: try hardState(), base: try entryID(),
+            guard try fixed() == SegmentHeader.format else { throw DecodeError() }
+            return .header(
+                SegmentHeader(
+                    number: try fixed(), previousChecksum: try fixed(), hardState: try hardState(), base: try entryID(),
                     last: try entryID()))
-        case 2: return .hard(try hardState())
+        case 2: return .hardState(try hardState())
         case 3: return .entry(try entry())
         case 4: return .base(try entryID())
         case 5: return .reset(try entryID())

@@ -10,12 +10,12 @@ final class LogSegment: LogMediumSegment, Sendable {
     let path: String
     let capacity: Int
     private let descriptor: Int32
-    private let call: ReadCall
+    private let readCall: ReadCall
 
     fileprivate init(
-        _ number: UInt64, _ path: String, _ capacity: Int, _ descriptor: Int32, _ call: @escaping ReadCall
+        _ number: UInt64, _ path: String, _ capacity: Int, _ descriptor: Int32, _ readCall: @escaping ReadCall
     ) {
-        self.call = call
+        self.readCall = readCall
         self.number = number
         self.path = path
         self.capacity = capacity
@@ -33,26 +33,26 @@ final class LogSegment: LogMediumSegment, Sendable {
     fileprivate static func write(
         _ bytes: [UInt8], _ descriptor: Int32, _ offset: Int, _ path: String
     ) throws(DiskError) {
-        var done = 0
-        while done < bytes.count {
+        var written = 0
+        while written < bytes.count {
             let count = bytes.withUnsafeBytes { raw in
-                pwrite(descriptor, raw.baseAddress.map { $0 + done }, raw.count - done, off_t(offset + done))
+                pwrite(descriptor, raw.baseAddress.map { $0 + written }, raw.count - written, off_t(offset + written))
             }
             if count < 0, errno == EINTR { continue }
             guard count > 0 else { throw LogSegment.error(path) }
-            done += count
+            written += count
         }
     }
 
-    static func error(_ what: String) -> DiskError {
+    static func error(_ context: String) -> DiskError {
         let code = errno
-        return code == ENOSPC || code == EDQUOT ? .full("\(what): errno \(code)") : .failed("\(what): errno \(code)")
+        return code == ENOSPC || code == EDQUOT ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
     }
 
-    func read() throws(DiskError) -> [UInt8] { try readable().bytes }
+    func read() throws(DiskError) -> [UInt8] { try readAllowingLoss().bytes }
 
-    func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int) {
-        try FileReading.bytes(of: descriptor, path, count: capacity, call)
+    func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int) {
+        try FileReading.bytes(of: descriptor, path, count: capacity, readCall)
     }
 }
 
@@ -61,13 +61,13 @@ final class LogFolder: LogMedium {
     static let sparesMax = 4
     private let path: String
     private let mark: LogMarkFile
-    private let call: ReadCall
+    private let readCall: ReadCall
     private var spares: [String] = []
-    private var lastSpare = 0
+    private var lastSpareNumber = 0
 
-    init(_ path: String, mark: LogMarkFile, read: @escaping ReadCall = FileReading.real) throws(DiskError) {
+    init(_ path: String, mark: LogMarkFile, read: @escaping ReadCall = FileReading.systemRead) throws(DiskError) {
         self.path = path
-        call = read
+        readCall = read
         self.mark = mark
         try makeFolder()
     }
@@ -84,13 +84,13 @@ final class LogFolder: LogMedium {
     /// Renames the folder, so that it can be examined, and makes a new one.
     func setAside() throws(DiskError) {
         spares = []
-        var aside = path + ".damaged"
+        var asidePath = path + ".damaged"
         var number = 1
-        while access(aside, F_OK) == 0 {
+        while access(asidePath, F_OK) == 0 {
             number += 1
-            aside = path + ".damaged-\(number)"
+            asidePath = path + ".damaged-\(number)"
         }
-        guard rename(path, aside) == 0 else { throw .failed("\(path): errno \(errno)") }
+        guard rename(path, asidePath) == 0 else { throw .failed("\(path): errno \(errno)") }
         try makeFolder()
     }
 
@@ -115,34 +115,34 @@ final class LogFolder: LogMedium {
         return segments
     }
 
-    private func name(_ number: UInt64) -> String {
+    private func segmentPath(_ number: UInt64) -> String {
         let digits = String(number)
         return "\(path)/\(String(repeating: "0", count: max(0, 16 - digits.utf8.count)))\(digits).log"
     }
 
     private func openSegment(_ number: UInt64) throws(DiskError) -> LogSegment {
-        let file = name(number)
+        let file = segmentPath(number)
         let descriptor = Glibc.open(file, O_RDWR | O_CLOEXEC)
         guard descriptor >= 0 else { throw .failed("\(file): errno \(errno)") }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .failed("\(file): errno \(errno)") }
-        return LogSegment(number, file, Int(status.st_size), descriptor, call)
+        return LogSegment(number, file, Int(status.st_size), descriptor, readCall)
     }
 
     /// Creates a segment with at least this capacity, from a spare file if possible. Its name is durable on return.
     func make(_ number: UInt64, bytes: Int) throws(DiskError) -> any LogMediumSegment {
         if bytes > LogSegment.bytesDefault {
-            try fill("\(path)/spare-large", bytes)
-            return try adopt("\(path)/spare-large", number)
+            try createZeroFilled("\(path)/spare-large", bytes)
+            return try renameToSegment("\(path)/spare-large", number)
         }
         if spares.isEmpty { try prepareSpare() }
         guard let spare = spares.popLast() else { throw .failed("\(path): no spare segment") }
-        return try adopt(spare, number)
+        return try renameToSegment(spare, number)
     }
 
-    private func adopt(_ spare: String, _ number: UInt64) throws(DiskError) -> LogSegment {
-        guard rename(spare, name(number)) == 0 else { throw .failed("\(spare): rename: errno \(errno)") }
-        try syncNames()
+    private func renameToSegment(_ spare: String, _ number: UInt64) throws(DiskError) -> LogSegment {
+        guard rename(spare, segmentPath(number)) == 0 else { throw .failed("\(spare): rename: errno \(errno)") }
+        try syncDirectory()
         return try openSegment(number)
     }
 
@@ -150,15 +150,15 @@ final class LogFolder: LogMedium {
 
     /// Creates a spare file that is filled with zeros.
     func prepareSpare() throws(DiskError) {
-        lastSpare += 1
-        let file = "\(path)/spare-\(lastSpare)"
-        try fill(file, LogSegment.bytesDefault)
+        lastSpareNumber += 1
+        let file = "\(path)/spare-\(lastSpareNumber)"
+        try createZeroFilled(file, LogSegment.bytesDefault)
         spares.append(file)
     }
 
-    private func fill(_ file: String, _ bytes: Int) throws(DiskError) {
+    private func createZeroFilled(_ file: String, _ bytes: Int) throws(DiskError) {
         let zeros = [UInt8](repeating: 0, count: 1 << 18)
-        try make(file) { descriptor throws(DiskError) in
+        try createFile(file) { descriptor throws(DiskError) in
             for offset in stride(from: 0, to: bytes, by: zeros.count) {
                 try LogSegment.write(zeros, descriptor, offset, file)
             }
@@ -166,7 +166,7 @@ final class LogFolder: LogMedium {
     }
 
     /// Creates, writes and syncs a file, and removes it if writing fails. The directory is not synced.
-    private func make(_ file: String, _ write: (Int32) throws(DiskError) -> Void) throws(DiskError) {
+    private func createFile(_ file: String, _ write: (Int32) throws(DiskError) -> Void) throws(DiskError) {
         let descriptor = Glibc.open(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LogSegment.error(file) }
         defer { close(descriptor) }
@@ -180,26 +180,26 @@ final class LogFolder: LogMedium {
     /// Replaces a segment with a new file, because an unreadable page cannot be partly overwritten. The old file is
     /// kept as `unreadable` until the next replacement, since it may be the only copy of its data.
     func replace(_ segment: any LogMediumSegment, with bytes: [UInt8]) throws(DiskError) -> any LogMediumSegment {
-        let new = "\(path)/spare-readable", aside = "\(path)/unreadable"
-        try make(new) { descriptor throws(DiskError) in try LogSegment.write(bytes, descriptor, 0, new) }
-        if unlink(aside) != 0, errno != ENOENT { throw .errno(aside) }
-        guard link(name(segment.number), aside) == 0 else { throw .errno(aside) }
-        return try adopt(new, segment.number)
+        let newPath = "\(path)/spare-readable", asidePath = "\(path)/unreadable"
+        try createFile(newPath) { descriptor throws(DiskError) in try LogSegment.write(bytes, descriptor, 0, newPath) }
+        if unlink(asidePath) != 0, errno != ENOENT { throw .errno(asidePath) }
+        guard link(segmentPath(segment.number), asidePath) == 0 else { throw .errno(asidePath) }
+        return try renameToSegment(newPath, segment.number)
     }
 
     /// Keeps the file of a segment that is no longer needed as a spare. Removes it instead if there are enough spares
     /// or its size is not the default.
     func retire(_ segment: any LogMediumSegment) throws(DiskError) {
         guard spares.count < Self.sparesMax, segment.capacity == LogSegment.bytesDefault else {
-            return try removeFile(name(segment.number))
+            return try removeFile(segmentPath(segment.number))
         }
-        lastSpare += 1
-        let file = "\(path)/spare-\(lastSpare)"
-        guard rename(name(segment.number), file) == 0 else { throw .failed("\(file): rename: errno \(errno)") }
+        lastSpareNumber += 1
+        let file = "\(path)/spare-\(lastSpareNumber)"
+        guard rename(segmentPath(segment.number), file) == 0 else { throw .failed("\(file): rename: errno \(errno)") }
         spares.append(file)
     }
 
-    func syncNames() throws(DiskError) {
+    func syncDirectory() throws(DiskError) {
         let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .failed("\(path): errno \(errno)") }
         defer { close(descriptor) }

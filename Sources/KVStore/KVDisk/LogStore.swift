@@ -1,117 +1,123 @@
 // Stores the Raft log, term and vote on disk. Records are appended to preallocated segments, with one write and one
 // sync per batch. Chained checksums reveal torn and corrupt records, and `LogMark` reveals a lost end of the log. Only
 // one thread uses it. A save that throws has not happened.
+//
+// "The mark" is the `LogMark` in the file `raft.mark`: the last index, term and vote that are known to be durable.
 import KVCore
 import Raft
 
 /// The log of one replica.
 package final class LogStore: @unchecked Sendable {
     /// The data that is kept in memory for each entry: its term, its chained checksum and the number of its segment.
-    struct Place {
+    struct EntryInfo {
         var term: Term
-        var chain: UInt64
+        var checksum: UInt64
         var segment: UInt64
     }
+    /// An upper bound of the size of a `base` or `reset` record.
+    private static let controlRecordBytesMax = 64
     private let medium: any LogMedium
     private var segments: [any LogMediumSegment] = []
     /// The offset in the last segment at which the next record is written.
-    private var end = 0
+    private var writeOffset = 0
     package private(set) var hardState = HardState()
     /// The hard state as the log's records have it. `hardState` may be newer, if `raft.mark` supplied a term or vote.
-    private var recorded = HardState()
+    private var recordedHardState = HardState()
+    /// The last entry that was compacted away. The log holds the entries after it, up to `last`.
     package private(set) var base = EntryID.zero
     package private(set) var last = EntryID.zero
     /// The chained checksum of the last record.
-    private var chain: UInt64 = 0
+    private var checksum: UInt64 = 0
     /// One element for each entry after `base`.
-    private var places: [Place] = []
+    private var entryInfos: [EntryInfo] = []
     /// The mark, if the log ended before it at startup and so has lost entries. Its index stays in `raft.mark` until
     /// the commit index has reached it; otherwise the next start would not notice the loss.
-    private var owed: LogMark?
+    private var unreachedMark: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
     /// The saves in the current batch whose snapshot ends with an entry of this log. The entries after that one stay.
-    private var rebases: Set<SaveID> = []
+    private var savesKeepingEntries: Set<SaveID> = []
     /// The chained checksum of each entry in the current batch.
-    private var batchChains: [UInt64] = []
+    private var batchChecksums: [UInt64] = []
 
     private init(_ medium: any LogMedium) { self.medium = medium }
 
     /// Opens and reads the log. If its beginning is missing, the segments are moved aside and an empty log is returned.
     /// The mark still records how far the old log reached.
-    package static func open(_ medium: any LogMedium) throws(DiskError) -> (log: LogStore, found: Found) {
-        let first = LogStore(medium)
-        do throws(DiskError) { return (first, try first.load()) } catch {
+    package static func open(_ medium: any LogMedium) throws(DiskError) -> (log: LogStore, found: Contents) {
+        let firstAttempt = LogStore(medium)
+        do throws(DiskError) { return (firstAttempt, try firstAttempt.load()) } catch {
             guard case .damaged = error else { throw error }
         }
         try medium.setAside()
         let log = LogStore(medium)
-        log.unreadableBytes = first.unreadableBytes
+        log.unreadableBytes = firstAttempt.unreadableBytes
         return (log, try log.load())
     }
 
-    package func term(at index: LogIndex) -> Term? { index == base.index ? base.term : place(of: index)?.term }
+    package func term(at index: LogIndex) -> Term? { index == base.index ? base.term : entryInfo(of: index)?.term }
 
     /// Writes saves in order, as one durable step. If it throws, none of them is saved.
     package func save(_ saves: [Save]) throws(DiskError) {
-        if let kept = kept(by: saves) { try lowerMark(to: kept) }
-        // Reserve an upper bound of the encoded size.
-        try makeRoom(saves.reduce(64) { $0 + 64 + $1.entries.reduce(0) { $0 + $1.data.count + 80 } })
-        try record(saves)
-        try write()
-        adopt(saves)
+        if let keptIndex = lastKeptIndex(after: saves) { try lowerMark(to: keptIndex) }
+        // An upper bound of the encoded size: 64 bytes for the batch and for each save, and 80 around each entry.
+        let bytesMax: Int = saves.reduce(64) { $0 + 64 + $1.entries.reduce(0) { $0 + $1.data.count + 80 } }
+        try ensureCapacity(bytesMax)
+        try encodeBatch(saves)
+        try writeBatch()
+        applyInMemory(saves)
         try raiseMark()
     }
 
     /// Updates the mark after a save. It is synced only when lost entries have just been recovered, because the old
     /// mark would make the next start treat the repaired log as damaged.
     private func raiseMark() throws(DiskError) {
-        let isRepaired = owed.map { hardState.commit >= $0.index } ?? false
-        if isRepaired { owed = nil }
+        let isRepaired = unreachedMark.map { hardState.commit >= $0.index } ?? false
+        if isRepaired { unreachedMark = nil }
         try writeMark(
-            index: owed?.index ?? last.index, chain: owed?.chain ?? places.last?.chain ?? 0, isSynced: isRepaired)
+            index: unreachedMark?.index ?? last.index, checksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0, isSynced: isRepaired)
     }
 
     /// Encodes a batch in a crash-safe order, because only a prefix of it may reach the disk. Term and vote come first,
     /// so that they cover the entries' terms. The new commit index comes last: otherwise old entries that this batch
     /// replaces could count as committed.
-    private func record(_ saves: [Save]) throws(DiskError) {
-        batch.begin(after: chain)
-        batchChains.removeAll(keepingCapacity: true)
-        rebases = []
+    private func encodeBatch(_ saves: [Save]) throws(DiskError) {
+        batch.begin(after: checksum)
+        batchChecksums.removeAll(keepingCapacity: true)
+        savesKeepingEntries = []
         let newest = saves.last?.hardState ?? hardState
-        var early = newest
-        early.commit = commitBefore(saves, newest.commit)
-        if early != recorded { batch.add(.hard(early)) }
-        var (low, high) = (base.index, last.index)
+        var leadingHardState = newest
+        leadingHardState.commit = safeCommitIndex(saves, newest.commit)
+        if leadingHardState != recordedHardState { batch.add(.hardState(leadingHardState)) }
+        var (baseIndex, lastIndex) = (base.index, last.index)
         for save in saves {
             if let snapshot = save.snapshot {
                 if term(at: snapshot.index) == snapshot.term {
                     batch.add(.base(snapshot.id))
-                    rebases.insert(save.id)
-                    low = snapshot.index
+                    savesKeepingEntries.insert(save.id)
+                    baseIndex = snapshot.index
                 } else {
                     batch.add(.reset(snapshot.id))
-                    (low, high) = (snapshot.index, snapshot.index)
+                    (baseIndex, lastIndex) = (snapshot.index, snapshot.index)
                 }
             }
             guard let first = save.entries.first, let final = save.entries.last else { continue }
-            guard first.index > low, first.index <= high.next else {
-                throw .failed("entry \(first.index) does not follow on the log \(low)-\(high)")
+            guard first.index > baseIndex, first.index <= lastIndex.next else {
+                throw .failed("entry \(first.index) does not follow on the log \(baseIndex)-\(lastIndex)")
             }
             for entry in save.entries {
                 batch.add(.entry(entry))
-                batchChains.append(batch.chain)
+                batchChecksums.append(batch.checksum)
             }
-            high = final.index
+            lastIndex = final.index
         }
-        if newest != early { batch.add(.hard(newest)) }
+        if newest != leadingHardState { batch.add(.hardState(newest)) }
     }
 
     /// Returns the commit index that may be written before the entries of `saves`: it covers no entry that they
     /// replace.
-    private func commitBefore(_ saves: [Save], _ newest: LogIndex) -> LogIndex {
+    private func safeCommitIndex(_ saves: [Save], _ newest: LogIndex) -> LogIndex {
         var commit = newest
         for save in saves {
             if save.snapshot != nil { return hardState.commit }
@@ -120,106 +126,106 @@ package final class LogStore: @unchecked Sendable {
         return max(commit, hardState.commit)
     }
 
-    private func write() throws(DiskError) {
+    private func writeBatch() throws(DiskError) {
         guard batch.count > 0, let segment = segments.last else { return }
-        try segment.write(batch.bytes, at: end)
-        end += batch.count
-        chain = batch.chain
+        try segment.write(batch.bytes, at: writeOffset)
+        writeOffset += batch.count
+        checksum = batch.checksum
     }
 
     /// Updates the log in memory after a successful write.
-    private func adopt(_ saves: [Save]) {
-        if let newest = saves.last?.hardState { (hardState, recorded) = (newest, newest) }
+    private func applyInMemory(_ saves: [Save]) {
+        if let newest = saves.last?.hardState { (hardState, recordedHardState) = (newest, newest) }
         let segment = segments.last?.number ?? 0
-        var next = 0
+        var checksumIndex = 0
         for save in saves {
             if let snapshot = save.snapshot {
-                if rebases.contains(save.id) {
-                    places.removeFirst(Int(snapshot.index.distance(after: base.index)))
+                if savesKeepingEntries.contains(save.id) {
+                    entryInfos.removeFirst(Int(snapshot.index.distance(after: base.index)))
                     base = snapshot.id
                 } else {
-                    (base, last, places) = (snapshot.id, snapshot.id, [])
+                    (base, last, entryInfos) = (snapshot.id, snapshot.id, [])
                 }
             }
             guard let first = save.entries.first else { continue }
-            if first.index <= last.index { places.removeLast(Int(last.index.distance(after: first.index.previous))) }
+            if first.index <= last.index { entryInfos.removeLast(Int(last.index.distance(after: first.index.previous))) }
             for entry in save.entries {
-                places.append(Place(term: entry.term, chain: batchChains[next], segment: segment))
+                entryInfos.append(EntryInfo(term: entry.term, checksum: batchChecksums[checksumIndex], segment: segment))
                 last = EntryID(index: entry.index, term: entry.term)
-                next += 1
+                checksumIndex += 1
             }
         }
     }
 
     /// Starts a new segment if the current one has no room for this many bytes.
-    private func makeRoom(_ bytes: Int) throws(DiskError) {
-        if let segment = segments.last, end + bytes <= segment.capacity { return }
-        try seal()
+    private func ensureCapacity(_ bytes: Int) throws(DiskError) {
+        if let segment = segments.last, writeOffset + bytes <= segment.capacity { return }
+        try sealLastSegment()
         let number = (segments.last?.number ?? 0) + 1
         batch.begin(after: 0)
         batch.add(
-            .head(LogHead(number: number, previous: chain, hardState: hardState, base: base, last: last)))
+            .header(SegmentHeader(number: number, previousChecksum: checksum, hardState: hardState, base: base, last: last)))
         let segment = try medium.make(number, bytes: bytes + batch.count)
         try segment.write(batch.bytes, at: 0)
         segments.append(segment)
-        recorded = hardState
-        end = batch.count
-        chain = batch.chain
+        recordedHardState = hardState
+        writeOffset = batch.count
+        checksum = batch.checksum
     }
 
     /// Ends the last segment with a zero length field, so that stale records beyond its end are never read. Such
     /// records remain from a torn batch or from before a repair. They would fit the checksum chain again if identical
     /// records were rewritten before them, and the next start would then reject the following segment.
-    private func seal() throws(DiskError) {
-        guard let segment = segments.last, end + LogBatch.overheadBytes <= segment.capacity else { return }
-        try segment.write([0, 0, 0, 0], at: end)
+    private func sealLastSegment() throws(DiskError) {
+        guard let segment = segments.last, writeOffset + LogBatch.overheadBytes <= segment.capacity else { return }
+        try segment.write([0, 0, 0, 0], at: writeOffset)
     }
 
     /// The index up to which the log keeps its entries; nil if the saves remove none. It covers the whole batch,
     /// because a crash may leave any prefix of the batch on disk.
-    private func kept(by saves: [Save]) -> LogIndex? {
-        var kept: LogIndex?
+    private func lastKeptIndex(after saves: [Save]) -> LogIndex? {
+        var keptIndex: LogIndex?
         for save in saves {
             if let snapshot = save.snapshot, term(at: snapshot.index) != snapshot.term { return .zero }
             guard let first = save.entries.first?.index, first <= last.index else { continue }
-            kept = min(kept ?? first.previous, first.previous)
+            keptIndex = min(keptIndex ?? first.previous, first.previous)
         }
-        return kept
+        return keptIndex
     }
 
     /// Lowers the mark durably before entries are removed, because the mark must never be ahead of the log.
-    private func lowerMark(to kept: LogIndex) throws(DiskError) {
-        guard owed == nil else { return }
-        try writeMark(index: kept, chain: place(of: kept)?.chain ?? 0, isSynced: true)
+    private func lowerMark(to keptIndex: LogIndex) throws(DiskError) {
+        guard unreachedMark == nil else { return }
+        try writeMark(index: keptIndex, checksum: entryInfo(of: keptIndex)?.checksum ?? 0, isSynced: true)
     }
 
-    private func writeMark(index: LogIndex, chain: UInt64, isSynced: Bool) throws(DiskError) {
-        let mark = LogMark(term: hardState.term, vote: hardState.vote, index: index, chain: chain)
+    private func writeMark(index: LogIndex, checksum: UInt64, isSynced: Bool) throws(DiskError) {
+        let mark = LogMark(term: hardState.term, vote: hardState.vote, index: index, entryChecksum: checksum)
         try medium.writeMark(mark.encode(), isSynced: isSynced)
     }
 
-    private func place(of index: LogIndex) -> Place? {
+    private func entryInfo(of index: LogIndex) -> EntryInfo? {
         guard index > base.index, index <= last.index else { return nil }
-        return places[Int(index.distance(after: base.index)) - 1]
+        return entryInfos[Int(index.distance(after: base.index)) - 1]
     }
 
     /// Drops the entries up to `index`, which a durable state covers. Segments without remaining entries are released
     /// for reuse.
     package func compact(to index: LogIndex) throws(DiskError) {
-        guard let place = place(of: index) else { return }
-        let id = EntryID(index: index, term: place.term)
-        try makeRoom(64)
-        batch.begin(after: chain)
+        guard let info = entryInfo(of: index) else { return }
+        let id = EntryID(index: index, term: info.term)
+        try ensureCapacity(Self.controlRecordBytesMax)
+        batch.begin(after: checksum)
         batch.add(.base(id))
-        try write()
-        places.removeFirst(Int(index.distance(after: base.index)))
+        try writeBatch()
+        entryInfos.removeFirst(Int(index.distance(after: base.index)))
         base = id
-        try retire()
+        try retireUnusedSegments()
     }
 
-    private func retire() throws(DiskError) {
-        let oldest = places.first?.segment ?? .max
-        while segments.count > 1, let first = segments.first, first.number < oldest {
+    private func retireUnusedSegments() throws(DiskError) {
+        let oldestNeeded = entryInfos.first?.segment ?? .max
+        while segments.count > 1, let first = segments.first, first.number < oldestNeeded {
             try medium.retire(first)
             segments.removeFirst()
         }
@@ -227,7 +233,7 @@ package final class LogStore: @unchecked Sendable {
 
     /// Creates the next segment before it is needed. Call it when nothing is waiting to be saved.
     package func prepare() throws(DiskError) {
-        guard let segment = segments.last, end > segment.capacity / 2, !medium.hasSpare else { return }
+        guard let segment = segments.last, writeOffset > segment.capacity / 2, !medium.hasSpare else { return }
         try medium.prepareSpare()
     }
 }
@@ -236,15 +242,15 @@ package final class LogStore: @unchecked Sendable {
 
 extension LogStore {
     /// The contents of the log, up to the first broken record.
-    package struct Found: Sendable {
+    package struct Contents: Sendable {
         package var hardState: HardState
         package var base: EntryID
         package var entries: [Entry]
         /// Whether the log ends before its mark, that is, has lost entries.
-        var isOwing = false
+        var hasLostEntries = false
 
         /// Whether nothing was ever saved in the log.
-        var isNew: Bool { base == .zero && entries.isEmpty && hardState == HardState() && !isOwing }
+        var isNew: Bool { base == .zero && entries.isEmpty && hardState == HardState() && !hasLostEntries }
 
         func term(at index: LogIndex) -> Term? {
             if index == base.index { return base.term }
@@ -258,75 +264,75 @@ extension LogStore {
         }
     }
 
-    private func load() throws(DiskError) -> Found {
+    private func load() throws(DiskError) -> Contents {
         var replay = LogReplay()
-        let all = try medium.open()
-        for found in all {
-            let (bytes, lost) = try found.readable()
+        let storedSegments = try medium.open()
+        for stored in storedSegments {
+            let (bytes, lost) = try stored.readAllowingLoss()
             unreadableBytes += lost
-            let segment = lost == 0 ? found : try medium.replace(found, with: bytes)
-            let isTaken = replay.add(segment.number, bytes)
-            guard !replay.isForeign else {
+            let segment = lost == 0 ? stored : try medium.replace(stored, with: bytes)
+            let isAccepted = replay.add(segment.number, bytes)
+            guard !replay.hasUnknownRecord else {
                 throw .failed(
                     "segment \(segment.number) of the log has records that this program does not know: run a newer one")
             }
-            guard isTaken else { break }
+            guard isAccepted else { break }
             segments.append(segment)
-            end = replay.end
+            writeOffset = replay.writeOffset
         }
-        if segments.isEmpty, !all.isEmpty { throw .damaged("the log has \(all.count) segments and no beginning") }
-        for segment in all.dropFirst(segments.count) { try medium.retire(segment) }
+        if segments.isEmpty, !storedSegments.isEmpty { throw .damaged("the log has \(storedSegments.count) segments and no beginning") }
+        for segment in storedSegments.dropFirst(segments.count) { try medium.retire(segment) }
         guard replay.start.index <= replay.base.index || segments.isEmpty else {
             throw .damaged("the log begins after \(replay.start.index), its base is \(replay.base.index)")
         }
         replay.dropBeforeBase()
-        (hardState, recorded) = (replay.hardState, replay.hardState)
+        (hardState, recordedHardState) = (replay.hardState, replay.hardState)
         (base, last) = (replay.base, replay.last)
-        (chain, places) = (replay.chain, replay.places)
-        try writeAgain()
-        if let known = medium.readMark().flatMap(LogMark.init(decoding:)), heed(known) {
+        (checksum, entryInfos) = (replay.checksum, replay.entryInfos)
+        try rewriteLastSegment()
+        if let storedMark = medium.readMark().flatMap(LogMark.init(decoding:)), reconcile(with: storedMark) {
             // Sync the mark, because it is the only evidence that entries are missing.
-            try medium.writeMark(known.encode(), isSynced: true)
+            try medium.writeMark(storedMark.encode(), isSynced: true)
         }
-        return Found(hardState: hardState, base: base, entries: replay.entries, isOwing: owed != nil)
+        return Contents(hardState: hardState, base: base, entries: replay.entries, hasLostEntries: unreachedMark != nil)
     }
 
     /// Rewrites the end of the log, because the previous process may have exited after a failed sync. Its writes would
     /// then be in the page cache but not on disk, and a later sync would neither write them nor report an error.
-    private func writeAgain() throws(DiskError) {
+    private func rewriteLastSegment() throws(DiskError) {
         guard let segment = segments.last else { return }
-        try segment.write(Array(try segment.read().prefix(end)), at: 0)
+        try segment.write(Array(try segment.read().prefix(writeOffset)), at: 0)
     }
 
     /// Compares the log with its mark, and returns whether the mark is ahead of the log. A newer term or vote is
     /// adopted from the mark, because a log that lost its end may have lost those too. The log has lost no entries if
     /// it is committed up to the mark's index or has the same entry there.
-    private func heed(_ mark: LogMark) -> Bool {
+    private func reconcile(with mark: LogMark) -> Bool {
         if mark.term > hardState.term || (mark.term == hardState.term && hardState.vote == nil) {
             (hardState.term, hardState.vote) = (mark.term, mark.vote)
         }
-        let isSeen = mark.index <= max(base.index, hardState.commit) || place(of: mark.index)?.chain == mark.chain
-        owed = isSeen ? nil : mark
-        return owed != nil || hardState != recorded
+        let reachesMark = mark.index <= max(base.index, hardState.commit) || entryInfo(of: mark.index)?.checksum == mark.entryChecksum
+        unreachedMark = reachesMark ? nil : mark
+        return unreachedMark != nil || hardState != recordedHardState
     }
 
     /// Combines log and state into Raft's restart data. A state that is ahead of the log or conflicts with it comes
     /// from an installed snapshot, so the log is reset to continue after that state.
     package func restored(
-        _ found: Found, applied: EntryID, configuration: Configuration
+        _ contents: Contents, applied: EntryID, configuration: Configuration
     ) throws(DiskError) -> Restored {
-        guard applied.index >= found.base.index else {
-            throw .damaged("state is applied to \(applied.index), the log begins after \(found.base.index)")
+        guard applied.index >= contents.base.index else {
+            throw .damaged("state is applied to \(applied.index), the log begins after \(contents.base.index)")
         }
-        let isRepaired = owed.map { $0.index <= applied.index } ?? false
-        if isRepaired { owed = nil }
+        let isRepaired = unreachedMark.map { $0.index <= applied.index } ?? false
+        if isRepaired { unreachedMark = nil }
         let snapshot = SnapshotMetadata(index: applied.index, term: applied.term, configuration: configuration)
         var restored = Restored(
-            hardState: found.hardState, snapshot: snapshot, base: found.base, entries: found.entries,
-            voteMark: owed?.index)
+            hardState: contents.hardState, snapshot: snapshot, base: contents.base, entries: contents.entries,
+            voteMark: unreachedMark?.index)
         guard term(at: applied.index) != applied.term else {
             // Replace the old mark now. If a power cut undid this state, that mark would make the log look damaged.
-            if isRepaired { try writeMark(index: last.index, chain: places.last?.chain ?? 0, isSynced: true) }
+            if isRepaired { try writeMark(index: last.index, checksum: entryInfos.last?.checksum ?? 0, isSynced: true) }
             return restored
         }
         try resetDurably(to: applied)
@@ -336,11 +342,11 @@ extension LogStore {
 
     private func resetDurably(to id: EntryID) throws(DiskError) {
         try lowerMark(to: .zero)
-        try makeRoom(128)
-        batch.begin(after: chain)
+        try ensureCapacity(2 * Self.controlRecordBytesMax)
+        batch.begin(after: checksum)
         batch.add(.reset(id))
-        try write()
-        (base, last, places) = (id, id, [])
+        try writeBatch()
+        (base, last, entryInfos) = (id, id, [])
     }
 }
 
@@ -352,46 +358,47 @@ struct LogReplay {
     /// The entry just before the first element of `entries`.
     private(set) var start = EntryID.zero
     private(set) var entries: [Entry] = []
-    private(set) var places: [LogStore.Place] = []
-    private(set) var chain: UInt64 = 0
+    private(set) var entryInfos: [LogStore.EntryInfo] = []
+    private(set) var checksum: UInt64 = 0
     /// The offset after the last intact record in the last accepted segment.
-    private(set) var end = 0
+    private(set) var writeOffset = 0
     /// The number of the last accepted segment.
     private var number: UInt64?
     /// Set if a newer version of Tern wrote some of the records. Ignoring them would lose data.
-    private(set) var isForeign = false
+    private(set) var hasUnknownRecord = false
 
     /// Replays a segment. Returns false if it does not continue the segments that were read before.
     mutating func add(_ segment: UInt64, _ bytes: [UInt8]) -> Bool {
         var reader = LogRecordReader(bytes, after: 0)
-        defer { isForeign = reader.isForeign }
-        guard case .head(let head)? = reader.next(), head.number == segment else { return false }
+        defer { hasUnknownRecord = reader.hasUnknownRecord }
+        guard case .header(let header)? = reader.next(), header.number == segment else { return false }
         if let number {
-            guard head.number == number + 1, head.previous == chain else { return false }
+            guard header.number == number + 1, header.previousChecksum == checksum else { return false }
         } else {
-            (hardState, base, last, start) = (head.hardState, head.base, head.last, head.last)
+            (hardState, base, last, start) = (header.hardState, header.base, header.last, header.last)
         }
-        number = head.number
-        chain = reader.chain
-        end = reader.position
-        while let record = reader.next(), execute(record, reader.chain, segment) {
-            chain = reader.chain
-            end = reader.position
+        number = header.number
+        checksum = reader.checksum
+        writeOffset = reader.position
+        while let record = reader.next(), apply(record, reader.checksum, segment) {
+            checksum = reader.checksum
+            writeOffset = reader.position
         }
         return true
     }
 
-    private mutating func execute(_ record: LogRecord, _ chain: UInt64, _ segment: UInt64) -> Bool {
+    /// Applies one record. Returns false if it does not fit the log so far, which ends the replay of its segment.
+    private mutating func apply(_ record: LogRecord, _ checksum: UInt64, _ segment: UInt64) -> Bool {
         switch record {
-        case .head: return false
-        case .hard(let state): hardState = state
+        case .header: return false
+        case .hardState(let state): hardState = state
         case .base(let id): base = id
-        case .reset(let id): (base, last, start, entries, places) = (id, id, id, [], [])
+        case .reset(let id): (base, last, start, entries, entryInfos) = (id, id, id, [], [])
         case .entry(let entry):
             guard entry.index <= last.index.next, entry.index > .zero else { return false }
             truncate(from: entry.index)
             entries.append(entry)
-            places.append(LogStore.Place(term: entry.term, chain: chain, segment: segment))
+            entryInfos.append(LogStore.EntryInfo(term: entry.term, checksum: checksum, segment: segment))
             last = EntryID(index: entry.index, term: entry.term)
         }
         return true
@@ -402,17 +409,17 @@ struct LogReplay {
         if index <= start.index {
             // The term is not known here; a later base record has it.
             start = EntryID(index: index.previous, term: .zero)
-            (entries, places) = ([], [])
+            (entries, entryInfos) = ([], [])
         } else {
             let count = Int(last.index.distance(after: index.previous))
             entries.removeLast(count)
-            places.removeLast(count)
+            entryInfos.removeLast(count)
         }
     }
 
     mutating func dropBeforeBase() {
         let count = min(entries.count, Int(clamping: base.index.distance(after: start.index)))
         entries.removeFirst(count)
-        places.removeFirst(count)
+        entryInfos.removeFirst(count)
     }
 }

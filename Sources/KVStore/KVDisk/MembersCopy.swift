@@ -24,12 +24,12 @@ package struct MembersCopy: Hashable, Sendable {
         do throws(DecodeError) {
             guard try reader.fixed() == Self.magic else { return nil }
             cluster = try reader.optional { (r: inout ByteReader) throws(DecodeError) in try r.fixed() }
-            let peers = try reader.data()
+            let encodedConfiguration = try reader.data()
             members = try reader.list { (r: inout ByteReader) throws(DecodeError) in try r.member() }
-            let sum = try reader.fixed()
-            guard reader.isAtEnd, sum == StateStore.sum([Array(bytes.dropLast(8))]) else { return nil }
-            guard !peers.isEmpty else { return }
-            guard let configuration = Configuration(decoding: peers) else { return nil }
+            let checksum = try reader.fixed()
+            guard reader.isAtEnd, checksum == StateStore.checksum([Array(bytes.dropLast(8))]) else { return nil }
+            guard !encodedConfiguration.isEmpty else { return }
+            guard let configuration = Configuration(decoding: encodedConfiguration) else { return nil }
             self.configuration = configuration
         } catch { return nil }
     }
@@ -48,7 +48,7 @@ package struct MembersCopy: Hashable, Sendable {
         writer.put(optional: cluster) { $0.put(fixed: $1) }
         writer.put(configuration.voters.isEmpty ? [] : configuration.encode())
         writer.put(list: members) { $0.put($1) }
-        writer.put(fixed: StateStore.sum([writer.bytes]))
+        writer.put(fixed: StateStore.checksum([writer.bytes]))
         return writer.bytes
     }
 }
@@ -79,23 +79,23 @@ struct MembersFile: MembersMedium {
     }
 
     func write(_ bytes: [UInt8]) throws(DiskError) {
-        let new = path + ".new"
-        let descriptor = open(new, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw .errno(new) }
+        let newPath = path + ".new"
+        let descriptor = open(newPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw .errno(newPath) }
         let count = Glibc.write(descriptor, bytes, bytes.count)
         let isSynced = count == bytes.count && fsync(descriptor) == 0
-        let failure = count >= 0 && count < bytes.count ? DiskError.full("\(new): no room") : .errno(new)
+        let failure = count >= 0 && count < bytes.count ? DiskError.full("\(newPath): no room") : .errno(newPath)
         close(descriptor)
         guard isSynced else { throw failure }
-        guard rename(new, path) == 0 else { throw .errno(new) }
+        guard rename(newPath, path) == 0 else { throw .errno(newPath) }
         try DataDirectory.sync(directory)
     }
 }
 
 extension DiskError {
     /// The error of the last system call.
-    static func errno(_ what: String) -> DiskError {
+    static func errno(_ context: String) -> DiskError {
         let code = Glibc.errno
-        return code == ENOSPC || code == EDQUOT ? .full("\(what): errno \(code)") : .failed("\(what): errno \(code)")
+        return code == ENOSPC || code == EDQUOT ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
     }
 }

@@ -5,7 +5,7 @@ import Raft
 
 extension ReplicaDisk {
     /// Creates the data directory with this state. Throws if the directory already has data.
-    package static func begin(
+    package static func create(
         _ path: String, _ machine: StateMachine, _ configuration: Configuration, cluster: UInt64
     ) throws(DiskError) {
         let disk = try ReplicaDisk(path: path, initial: .empty, cluster: cluster)

@@ -9,33 +9,33 @@ package struct ReplicaDisk: Sendable {
     /// Holds the directory's lock; nil in simulations, which use fake files.
     private let directory: DataDirectory?
     package let log: LogStore
-    package let found: FoundState
+    package let loadedState: LoadedState
     package private(set) var restored: Restored
 
-    package var state: StateStore { found.store }
-    package var machine: StateMachine { found.machine }
-    package var stateDamage: String? { found.damage }
-    package var isStateDamaged: Bool { found.damage != nil }
-    package var isStateRemade: Bool { found.isRemade }
-    package var isNew: Bool { found.isNew }
+    package var state: StateStore { loadedState.store }
+    package var machine: StateMachine { loadedState.machine }
+    package var stateDamage: String? { loadedState.damage }
+    package var isStateDamaged: Bool { loadedState.damage != nil }
+    package var isStateRebuilt: Bool { loadedState.isRebuilt }
+    package var isNew: Bool { loadedState.isNew }
 
     /// Removes the marker file of a member that started with an empty disk. Call it once the member has durably caught
     /// up.
-    package func forgetNewborn() throws(DiskError) { try directory?.forgetNewborn() }
+    package func removeNewbornMarker() throws(DiskError) { try directory?.removeNewbornMarker() }
 
     /// Opens a data directory.
     /// - `initial` lists the members of a new cluster. It is used only if the directory is empty.
     /// - `cluster` is the ID of the cluster to which the state must belong.
-    /// - `mayHaveBeen` means that an empty log may be the result of a lost disk, so the member does not vote until it
-    ///   has caught up. It is for witnesses and joining members, without which a leader can be elected.
+    /// - `mayHaveLostDisk` means that an empty log may be the result of a lost disk, so the member does not vote until
+    ///   it has caught up. It is for witnesses and joining members, without which a leader can be elected.
     /// - `reading` replaces `pread` for the log and its mark.
     package init(
-        path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
+        path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveLostDisk: Bool = false,
         reading: ReadCall? = nil
     ) throws(DiskError) {
         self = try ReplicaFolder(
-            path: path, initial: initial, cluster: cluster, mayHaveBeen: mayHaveBeen, reading: reading
-        ).whole()
+            path: path, initial: initial, cluster: cluster, mayHaveLostDisk: mayHaveLostDisk, reading: reading
+        ).loadDisk()
     }
 
     /// The startup logic, on real or simulated files. `anew` creates an empty state database in place of an unreadable
@@ -45,16 +45,16 @@ package struct ReplicaDisk: Sendable {
         medium: () throws(DiskError) -> any LogMedium
     ) throws(DiskError) {
         let opened = try LogStore.open(try medium())
-        try self.init(opened, try FoundState(state, opened.found, initial: initial, anew: anew))
+        try self.init(opened, try LoadedState(state, opened.found, initial: initial, anew: anew))
     }
 
     /// Combines a log and a state that were already read.
     package init(
-        _ opened: (log: LogStore, found: LogStore.Found), _ state: FoundState, directory: DataDirectory? = nil
+        _ opened: (log: LogStore, found: LogStore.Contents), _ state: LoadedState, directory: DataDirectory? = nil
     ) throws(DiskError) {
         self.directory = directory
         log = opened.log
-        found = state
+        loadedState = state
         restored = try log.restored(
             opened.found, applied: state.machine.counters.applied, configuration: state.configuration)
         restored.isNewborn = directory?.isNewborn ?? false

@@ -10,67 +10,67 @@ package struct ReplicaFolder: Sendable {
     private let initial: Configuration
     private let cluster: UInt64?
     /// Whether an empty log may be the result of a lost disk. See `ReplicaDisk(path:)`.
-    private let mayHaveBeen: Bool
-    private let isMarkLost: Bool
-    private let found: LogStore.Found
+    private let mayHaveLostDisk: Bool
+    private let isMarkUnreadable: Bool
+    private let logContents: LogStore.Contents
     package let log: LogStore
 
     /// Opens the directory. The parameters are those of `ReplicaDisk(path:)`.
     package init(
-        path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveBeen: Bool = false,
+        path: String, initial: Configuration, cluster: UInt64? = nil, mayHaveLostDisk: Bool = false,
         reading: ReadCall? = nil
     ) throws(DiskError) {
         directory = try DataDirectory(path)
-        try directory.refuseOldLog()
-        let read = reading ?? FileReading.real
+        try directory.rejectLegacyLog()
+        let read = reading ?? FileReading.systemRead
         let mark = try directory.openMark(read)
-        isMarkLost = mark.wasLost
+        isMarkUnreadable = mark.wasUnreadable
         members = MembersFile(path)
-        (log, found) = try LogStore.open(try LogFolder(directory.logPath, mark: mark.file, read: read))
-        (self.initial, self.cluster, self.mayHaveBeen) = (initial, cluster, mayHaveBeen)
+        (log, logContents) = try LogStore.open(try LogFolder(directory.logPath, mark: mark.file, read: read))
+        (self.initial, self.cluster, self.mayHaveLostDisk) = (initial, cluster, mayHaveLostDisk)
     }
 
     /// Returns the data with which the replica starts. Where possible, the state is left to be loaded later.
     package func start() throws(DiskError) -> ReplicaStart {
-        guard !isMarkLost, let copy = MembersCopy(members, cluster: cluster),
-            var start = try ReplicaStart(log, found, copy)
-        else { return ReplicaStart(try whole()) }
+        guard !isMarkUnreadable, let copy = MembersCopy(members, cluster: cluster),
+            var start = try ReplicaStart(log, logContents, copy)
+        else { return ReplicaStart(try loadDisk()) }
         start.restored.isNewborn = directory.isNewborn
         return start
     }
 
-    /// Loads the state, which takes longer the larger it is. `isWanted` is called periodically, and loading is
+    /// Loads the state, which takes longer the larger it is. `shouldContinue` is called periodically, and loading is
     /// cancelled when it returns false.
-    package func readState(isWanted: @escaping @Sendable () -> Bool = { true }) throws(DiskError) -> FoundState {
-        let state = try StateStore.openOrStandIn(
-            path: directory.statePath, cluster: cluster, members: members, isWanted: isWanted)
-        return try FoundState(
-            state, found, initial: initial,
+    package func readState(shouldContinue: @escaping @Sendable () -> Bool = { true }) throws(DiskError) -> LoadedState {
+        let state = try StateStore.openOrPlaceholder(
+            path: directory.statePath, cluster: cluster, members: members, shouldContinue: shouldContinue)
+        return try LoadedState(
+            state, logContents, initial: initial,
             anew: { () throws(DiskError) in
                 try directory.setAsideState()
                 return try StateStore(
-                    path: directory.statePath, cluster: cluster, members: members, isWanted: isWanted)
+                    path: directory.statePath, cluster: cluster, members: members, shouldContinue: shouldContinue)
             })
     }
 
     /// Loads the state and combines it with the log.
-    package func whole() throws(DiskError) -> ReplicaDisk {
+    package func loadDisk() throws(DiskError) -> ReplicaDisk {
         let state = try readState()
-        if isMarkLost { try survive(state) }
-        if mayHaveBeen && found.isNew { try directory.markNewborn() }
-        return try ReplicaDisk((log, found), state, directory: directory)
+        if isMarkUnreadable { try recoverFromUnreadableMark(state) }
+        if mayHaveLostDisk && logContents.isNew { try directory.createNewbornMarker() }
+        return try ReplicaDisk((log, logContents), state, directory: directory)
     }
 
     /// Handles an unreadable `raft.mark`. The log may have lost entries, so this member is treated like one that lost
     /// its disk, and does not vote until it has caught up. Throws if there is no other voter.
-    private func survive(_ state: FoundState) throws(DiskError) {
-        guard (found.configuration ?? state.configuration).allVoters.count != 1 else {
+    private func recoverFromUnreadableMark(_ state: LoadedState) throws(DiskError) {
+        guard (logContents.configuration ?? state.configuration).allVoters.count != 1 else {
             throw .failed(
                 "\(directory.markPath) cannot be read: the log may lack entries, and there is no other member to ask. "
                     + "Bring back a whole copy of this directory, or restore a snapshot "
                     + "(tern snapshot restore FILE --data-dir DIR)")
         }
-        try directory.markNewborn()
+        try directory.createNewbornMarker()
         try directory.replaceMark()
     }
 }
@@ -81,22 +81,22 @@ package struct ReplicaStart: Sendable {
     /// The state from disk. While the state is not loaded yet, this holds only the members and their addresses.
     package let machine: StateMachine
     /// The loaded state; nil if it is loaded in the background while the replica already takes part in Raft.
-    package let state: FoundState?
+    package let state: LoadedState?
 
     package init(_ disk: ReplicaDisk) {
-        (restored, machine, state) = (disk.restored, disk.machine, disk.found)
+        (restored, machine, state) = (disk.restored, disk.machine, disk.loadedState)
     }
 
     /// Starts from the log alone, before the applied index is known. Returns nil if the log is new, the members are
     /// unknown, or no other member could lead meanwhile.
-    package init?(_ log: LogStore, _ found: LogStore.Found, _ copy: MembersCopy) throws(DiskError) {
-        guard !found.isNew, !copy.configuration.voters.isEmpty,
-            (found.configuration ?? copy.configuration).allVoters.count > 1
+    package init?(_ log: LogStore, _ logContents: LogStore.Contents, _ copy: MembersCopy) throws(DiskError) {
+        guard !logContents.isNew, !copy.configuration.voters.isEmpty,
+            (logContents.configuration ?? copy.configuration).allVoters.count > 1
         else { return nil }
         var counters = StateCounters()
-        counters.applied = found.base
+        counters.applied = logContents.base
         machine = StateMachine(counters, copy.members)
         state = nil
-        restored = try log.restored(found, applied: found.base, configuration: copy.configuration)
+        restored = try log.restored(logContents, applied: logContents.base, configuration: copy.configuration)
     }
 }

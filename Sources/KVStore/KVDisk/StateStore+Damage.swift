@@ -1,13 +1,13 @@
 // Detects damage in the state database, from SQLite's errors and from the checksums of rows. The finding is stored in
-// the database as a `Verdict`, because the next start might not read the damaged page and would miss the damage.
+// the database as a `Condition`, because the next start might not read the damaged page and would miss the damage.
 //
 // This file also keeps a copy of the member list outside the database, so that a member with a damaged database still
 // knows its peers.
 //
-//   event                                                    new verdict
-//   SQLite cannot read a page of the history                 historyUnreadable, unless there is a verdict already
+//   event                                                    new condition
+//   SQLite cannot read a page of the history                 historyUnreadable, unless damage is already recorded
 //   SQLite cannot read any other page                        unreadable
-//   a row is altered, or other members have another state    wrong; unreadable if a page was unreadable before
+//   a row is altered, or other members have another state    corrupt; unreadable if a page was unreadable before
 //   a start reads all history after historyUnreadable        intact
 //   `install` replaces the state                             intact
 import KVCore
@@ -16,11 +16,11 @@ import Synchronization
 
 extension StateStore {
     /// The condition of the whole database, stored as SQLite's `user_version`.
-    enum Verdict: Int64 {
+    enum Condition: Int64 {
         case intact = 0
         /// The next start does not use the state, and `install` replaces it.
-        case wrong = 1
-        /// Like `wrong`, but a page cannot be read. The file cannot be overwritten then, so the next start moves it
+        case corrupt = 1
+        /// Like `corrupt`, but a page cannot be read. The file cannot be overwritten then, so the next start moves it
         /// aside.
         case unreadable = 2
         /// The next start reads all history, and uses the state if that succeeds.
@@ -28,7 +28,7 @@ extension StateStore {
     }
 
     /// Returns the checksum of the byte strings.
-    package static func sum(_ parts: [[UInt8]]) -> UInt64 {
+    package static func checksum(_ parts: [[UInt8]]) -> UInt64 {
         var hash = Hash64()
         for part in parts { hash.add(part) }
         return hash.value
@@ -39,7 +39,7 @@ extension StateStore {
         try decode(bytes) { (r: inout ByteReader) throws(DecodeError) in
             let item = try r.revisionEvents()
             guard !r.isAtEnd else { return item }
-            guard try r.fixed() == Self.sum(before: 8, bytes) else { throw DecodeError() }
+            guard try r.fixed() == Self.checksum(ofRow: bytes) else { throw DecodeError() }
             return item
         }
     }
@@ -48,24 +48,24 @@ extension StateStore {
     func encodedRevision(_ bytes: [UInt8]) throws(DiskError) -> EncodedRevision {
         do {
             let item = try EncodedRevision(bytes)
-            var sum = ByteReader(bytes, from: item.rest.lowerBound)
-            guard !sum.isAtEnd else { return item }
-            guard try sum.fixed() == Self.sum(before: 8, bytes), sum.isAtEnd else { throw DecodeError() }
+            var trailer = ByteReader(bytes, from: item.rest.lowerBound)
+            guard !trailer.isAtEnd else { return item }
+            guard try trailer.fixed() == Self.checksum(ofRow: bytes), trailer.isAtEnd else { throw DecodeError() }
             return item
         } catch { throw .damaged("state.sqlite: a row cannot be read") }
     }
 
-    /// Returns the checksum of `bytes` without the final `last` bytes. A row's final 8 bytes are its stored checksum.
-    private static func sum(before last: Int, _ bytes: [UInt8]) -> UInt64 {
+    /// Returns the checksum of a row without its final 8 bytes, which are its stored checksum.
+    private static func checksum(ofRow bytes: [UInt8]) -> UInt64 {
         var hash = Hash64()
-        bytes.withUnsafeBytes { hash.add(UnsafeRawBufferPointer(rebasing: $0.dropLast(last))) }
+        bytes.withUnsafeBytes { hash.add(UnsafeRawBufferPointer(rebasing: $0.dropLast(8))) }
         return hash.value
     }
 
     /// Runs `body` under the lock, and marks the database as damaged if `body` finds damage.
-    func recordingDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
-        try locked { guarded throws(DiskError) in
-            do throws(DiskError) { return try body(&guarded) } catch {
+    func recordingDamage<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T {
+        try locked { mutable throws(DiskError) in
+            do throws(DiskError) { return try body(&mutable) } catch {
                 if case .damaged = error { try recordDamage() }
                 throw error
             }
@@ -74,7 +74,7 @@ extension StateStore {
 
     /// Marks the database as damaged. If even that cannot be written, the next start finds the damage itself.
     func recordDamage() throws(DiskError) {
-        do throws(DiskError) { try record(database.isUnreadable ? .unreadable : .wrong) } catch {
+        do throws(DiskError) { try storeCondition(database.isUnreadable ? .unreadable : .corrupt) } catch {
             guard case .damaged = error else { throw error }
         }
     }
@@ -92,20 +92,20 @@ extension StateStore {
     /// - A page cannot be read. The database stays in use, because the error may be temporary and the current state
     ///   does not depend on history. The next start then checks all history.
     /// - A row was altered. The database is marked as damaged at once.
-    func recordingHistoryDamage<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
-        try locked { guarded throws(DiskError) in
+    func recordingHistoryDamage<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T {
+        try locked { mutable throws(DiskError) in
             // Clear the flag for the duration of `body`. If it is set afterwards, `body` hit an unreadable page; if it
             // is still clear, the damage is an altered row. An earlier true value is restored on return.
             let wasUnreadable = database.isUnreadable
             database.isUnreadable = false
             defer { if wasUnreadable { database.isUnreadable = true } }
-            do throws(DiskError) { return try body(&guarded) } catch {
+            do throws(DiskError) { return try body(&mutable) } catch {
                 guard case .damaged = error else { throw error }
                 guard !database.isUnreadable else {
                     try recordUnreadableHistory()
                     throw error
                 }
-                // The row was altered. Restore the flag first, because `recordDamage` chooses the verdict by it.
+                // The row was altered. Restore the flag first, because `recordDamage` chooses the condition by it.
                 database.isUnreadable = wasUnreadable
                 try recordDamage()
                 throw error
@@ -116,7 +116,7 @@ extension StateStore {
     /// Records that the history is unreadable, unless worse damage is already recorded.
     private func recordUnreadableHistory() throws(DiskError) {
         do throws(DiskError) {
-            if try verdict() == .intact { try record(.historyUnreadable) }
+            if try storedCondition() == .intact { try storeCondition(.historyUnreadable) }
         } catch {
             switch error {
             case .damaged, .full: return
@@ -125,8 +125,8 @@ extension StateStore {
         }
     }
 
-    /// Reads every page and every row of history, and sets the verdict to `intact` if that succeeds. Throws `.damaged`
-    /// if a part is missing or still unreadable.
+    /// Reads every page and every row of history, and sets the condition to `intact` if that succeeds. Throws
+    /// `.damaged` if a part is missing or still unreadable.
     func verifyHistory(_ counters: StateCounters) throws(DiskError) {
         let check = try database.prepare("PRAGMA quick_check(1)")
         defer { check.reset() }
@@ -147,8 +147,8 @@ extension StateStore {
         }
         // The table of revision times is read only to check that it is readable.
         _ = try times(after: .zero)
-        do throws(DiskError) { try record(.intact) } catch {
-            // The disk is full, so the verdict stays and the next start repeats this check.
+        do throws(DiskError) { try storeCondition(.intact) } catch {
+            // The disk is full, so the condition stays and the next start repeats this check.
             guard case .full = error else { throw error }
         }
     }
@@ -160,19 +160,19 @@ extension StateStore {
 
     /// A description of the damage if a page of the file could not be read, otherwise nil. Such a file cannot be
     /// overwritten and must be moved aside.
-    var unreadable: String? {
-        guarded.withLock { database.isUnreadable ? $0.damage ?? "state.sqlite cannot be read" : nil }
+    var unreadableReason: String? {
+        mutable.withLock { database.isUnreadable ? $0.damage ?? "state.sqlite cannot be read" : nil }
     }
 
     /// Remembers damage that was found at startup, so that `install` rebuilds the file instead of replacing its rows.
-    func requireRebuild(_ text: String) { guarded.withLock { $0.damage = text } }
+    func requireRebuild(_ text: String) { mutable.withLock { $0.damage = text } }
 
-    /// Writes the current member list (`guarded.present`) to its separate file, unless the file already has it. Call
-    /// this before removing log entries that change the membership.
-    func copyMembers(_ guarded: inout Guarded) throws(DiskError) {
-        guard let members, let present = guarded.present, present != guarded.copied else { return }
-        try members.write(present.encode())
-        guarded.copied = present
+    /// Writes the current member list (`mutable.currentMembers`) to its separate file, unless the file already has it.
+    /// Call this before removing log entries that change the membership.
+    func saveMembersCopy(_ mutable: inout MutableState) throws(DiskError) {
+        guard let members, let currentMembers = mutable.currentMembers, currentMembers != mutable.savedMembers else { return }
+        try members.write(currentMembers.encode())
+        mutable.savedMembers = currentMembers
     }
 
     /// The copy of the membership; nil if there is none, or if it belongs to another cluster.
@@ -180,21 +180,21 @@ extension StateStore {
         members.flatMap { MembersCopy($0, cluster: cluster) }
     }
 
-    func record(_ verdict: Verdict) throws(DiskError) {
-        try database.execute("PRAGMA user_version = \(verdict.rawValue)")
+    func storeCondition(_ condition: Condition) throws(DiskError) {
+        try database.execute("PRAGMA user_version = \(condition.rawValue)")
     }
 
-    /// Reads the stored verdict. A value that this program does not know counts as `wrong`.
-    func verdict() throws(DiskError) -> Verdict {
+    /// Reads the stored condition. A value that this program does not know counts as `corrupt`.
+    func storedCondition() throws(DiskError) -> Condition {
         let version = try database.prepare("PRAGMA user_version")
         defer { version.reset() }
-        return try version.step() ? Verdict(rawValue: version.integer(0)) ?? .wrong : .intact
+        return try version.step() ? Condition(rawValue: version.integer(0)) ?? .corrupt : .intact
     }
 
     /// Builds a new database in memory, and overwrites all pages of the file with it in one transaction.
     func rebuild(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
-        let new = try StateStore(path: ":memory:", cluster: cluster)
-        try new.install(state, configuration)
-        try database.become(new.database)
+        let rebuilt = try StateStore(path: ":memory:", cluster: cluster)
+        try rebuilt.install(state, configuration)
+        try database.overwrite(with: rebuilt.database)
     }
 }

@@ -5,54 +5,57 @@ import KVCore
 
 /// The changes that the table of records still lacks.
 struct Folding {
+    /// The number of pending keys at which the table is updated.
     static let keysMax = 32_768
     /// The maximum number of writes between two updates of the table, so that a start has little to replay.
     static let writesMax = 16
     /// The revision up to which the table of records is complete.
-    private(set) var folded = Revision(1)
+    private(set) var foldedRevision = Revision(1)
     /// The revision up to which the history table is complete.
-    private(set) var written = Revision(1)
+    private(set) var writtenRevision = Revision(1)
     /// The changed records by key; nil for a deleted key.
     private(set) var pending: [Key: KeyValue?] = [:]
-    private var writes = 0
+    private var writeCount = 0
 
     init(through revision: Revision = Revision(1)) {
-        folded = revision
-        written = revision
+        foldedRevision = revision
+        writtenRevision = revision
     }
 
-    mutating func note(_ items: [RevisionEvents], through revision: Revision) {
-        for item in items { note(item) }
-        written = revision
-        if !pending.isEmpty { writes += 1 }
+    mutating func add(_ items: [RevisionEvents], through revision: Revision) {
+        for item in items { add(item) }
+        writtenRevision = revision
+        if !pending.isEmpty { writeCount += 1 }
     }
 
-    mutating func note(_ item: RevisionEvents) {
+    mutating func add(_ item: RevisionEvents) {
         for event in item.events { pending[event.current.key] = .some(event.kind == .put ? event.current : nil) }
     }
 
     /// Whether the table must be updated now: too many changes are pending, or the history below `revision`, which is
     /// about to be removed, contains changes that the table lacks.
     func isDue(needs revision: Revision) -> Bool {
-        pending.count >= Self.keysMax || writes >= Self.writesMax || revision.rawValue &- 1 > folded.rawValue
+        let wouldLoseChanges = revision.rawValue &- 1 > foldedRevision.rawValue
+        return pending.count >= Self.keysMax || writeCount >= Self.writesMax || wouldLoseChanges
     }
 }
 
 extension StateStore {
     /// Writes the pending changes to the table of records if that is due. They are written in one transaction and in
     /// key order, because neighbouring keys share a page.
-    func foldIfDue(needs revision: Revision, _ guarded: inout Guarded) throws(DiskError) {
-        guard guarded.folding.isDue(needs: revision) else { return }
-        let written = guarded.folding.written
-        let keys = guarded.folding.pending.keys.sorted()
-        let pending = guarded.folding.pending
+    func foldIfDue(needs revision: Revision, _ mutable: inout MutableState) throws(DiskError) {
+        guard mutable.folding.isDue(needs: revision) else { return }
+        let writtenRevision = mutable.folding.writtenRevision
+        let keys = mutable.folding.pending.keys.sorted()
+        let pending = mutable.folding.pending
         try database.transaction { () throws(DiskError) in
             for key in keys {
+                // `?? nil` flattens the double optional; nil means that the key was deleted.
                 if let record = pending[key] ?? nil { try write(record) } else { try delete(key) }
             }
-            try writeFolded(written)
+            try writeFoldedRevision(writtenRevision)
         }
-        guarded.folding = Folding(through: written)
+        mutable.folding = Folding(through: writtenRevision)
     }
 
     func write(_ record: KeyValue) throws(DiskError) {
@@ -66,35 +69,35 @@ extension StateStore {
         try database.prepare("DELETE FROM current WHERE key = ?1").bind(1, key.bytes).run()
     }
 
-    func writeFolded(_ revision: Revision) throws(DiskError) {
+    func writeFoldedRevision(_ revision: Revision) throws(DiskError) {
         try database.prepare("INSERT OR REPLACE INTO folded(id, revision) VALUES(0, ?1)").bind(1, revision.rawValue)
             .run()
     }
 
     /// Replays at startup the history that the table of records lacks, which brings `records` up to `revision`.
-    /// `isFolded` is true for a database of format 1, whose table is always complete and has no stored revision yet.
+    /// `isFormat1` is true for a database of format 1, whose table is always complete and has no stored revision yet.
     func replay(
-        onto records: inout OrderedTree, through revision: Revision, isFolded: Bool
+        onto records: inout OrderedTree, through revision: Revision, isFormat1: Bool
     ) throws(DiskError) -> Folding {
-        if isFolded { try writeFolded(revision) }
+        if isFormat1 { try writeFoldedRevision(revision) }
         let row = try database.prepare("SELECT revision FROM folded WHERE id = 0")
         defer { row.reset() }
         guard try row.step() else { throw .damaged("state.sqlite: the revision of its records is missing") }
         var folding = Folding(through: Revision(row.integer(0)))
-        var next = folding.folded
+        var next = folding.foldedRevision
         let statement = try database.prepare("SELECT events FROM history WHERE revision > ?1 ORDER BY revision")
             .bind(1, next.rawValue)
         defer { statement.reset() }
         let parts = try HistoryParts(self)
         while try statement.step() {
-            let item = try parts.whole(try revisionEvents(statement.bytes(0)))
+            let item = try parts.assemble(try revisionEvents(statement.bytes(0)))
             guard item.revision.rawValue == next.rawValue &+ 1 else { break }
             next = item.revision
             apply(item, to: &records)
-            folding.note(item)
+            folding.add(item)
         }
         guard next == revision else { throw .damaged("state.sqlite: no history from \(next) to \(revision)") }
-        folding.note([], through: revision)
+        folding.add([], through: revision)
         return folding
     }
 

@@ -13,7 +13,7 @@ extension StateStore {
     /// compacted.
     package func history(after: Revision, through: Revision) throws(DiskError) -> [RevisionEvents] {
         try rows(after, through) { (row, parts) throws(DiskError) in
-            let item = try parts.whole(try revisionEvents(row))
+            let item = try parts.assemble(try revisionEvents(row))
             return (item, item.revision, item.bytes)
         }
     }
@@ -21,7 +21,7 @@ extension StateStore {
     /// Like `history`, but returns the revisions as their stored bytes.
     package func encodedHistory(after: Revision, through: Revision) throws(DiskError) -> [EncodedRevision] {
         try rows(after, through) { (row, parts) throws(DiskError) in
-            let item = try parts.whole(try encodedRevision(row))
+            let item = try parts.assemble(try encodedRevision(row))
             return (item, item.revision, item.bytes)
         }
     }
@@ -36,26 +36,26 @@ extension StateStore {
             try statement.bind(1, after.rawValue).bind(2, through.rawValue).bind(3, Self.historyRowsMax)
             defer { statement.reset() }
             let parts = try HistoryParts(self)
-            var found: [Item] = []
+            var results: [Item] = []
             var bytes = 0
-            var last: Revision?
+            var previous: Revision?
             while bytes < Self.historyBytesMax, try statement.step() {
                 let (next, revision, count) = try item(statement.bytes(0), parts)
-                guard revision > after, last.map({ $0.next == revision }) ?? true else {
+                guard revision > after, previous.map({ $0.next == revision }) ?? true else {
                     throw .damaged("state.sqlite: no history before \(revision)")
                 }
                 bytes += count
-                last = revision
-                found.append(next)
+                previous = revision
+                results.append(next)
             }
-            return found
+            return results
         }
     }
 }
 
 extension StateStore {
     /// The revision up to which history has been written to the database.
-    package var writtenRevision: Revision { guarded.withLock { $0.folding.written } }
+    package var writtenRevision: Revision { mutable.withLock { $0.folding.writtenRevision } }
 
     /// Returns the recorded times of revisions in order. The first is the last one recorded at or before `revision`,
     /// which also applies to `revision` itself.
@@ -68,21 +68,21 @@ extension StateStore {
                 """)
             try statement.bind(1, revision.rawValue)
             defer { statement.reset() }
-            var found: [RevisionTime] = []
+            var results: [RevisionTime] = []
             while try statement.step() {
-                found.append(
+                results.append(
                     RevisionTime(revision: Revision(statement.integer(0)), unixMilliseconds: statement.integer(1)))
             }
-            return found
+            return results
         }
     }
 
     /// Stores the times of new revisions, and deletes those of compacted revisions.
     func write(_ times: [RevisionTime], compacted: Revision) throws(DiskError) {
         guard !times.isEmpty else { return }
-        for mark in times {
+        for time in times {
             try database.prepare("INSERT OR REPLACE INTO times(revision, unix_ms) VALUES(?1, ?2)")
-                .bind(1, mark.revision.rawValue).bind(2, mark.unixMilliseconds).run()
+                .bind(1, time.revision.rawValue).bind(2, time.unixMilliseconds).run()
         }
         try database.prepare(
             "DELETE FROM times WHERE revision < (SELECT max(revision) FROM times WHERE revision <= ?1)"
@@ -97,13 +97,13 @@ struct HistoryParts {
 
     init(_ store: StateStore) throws(DiskError) {
         self.store = store
-        let any = try store.database.prepare("SELECT 1 FROM more LIMIT 1")
-        defer { any.reset() }
-        isEmpty = try !any.step()
+        let probe = try store.database.prepare("SELECT 1 FROM more LIMIT 1")
+        defer { probe.reset() }
+        isEmpty = try !probe.step()
     }
 
     /// Returns the complete revision: its first row followed by its continuation rows.
-    func whole(_ first: RevisionEvents) throws(DiskError) -> RevisionEvents {
+    func assemble(_ first: RevisionEvents) throws(DiskError) -> RevisionEvents {
         var item = first
         try forEach(of: first.revision) { row throws(DiskError) in
             let part = try store.revisionEvents(row)
@@ -113,7 +113,7 @@ struct HistoryParts {
         return item
     }
 
-    func whole(_ first: EncodedRevision) throws(DiskError) -> EncodedRevision {
+    func assemble(_ first: EncodedRevision) throws(DiskError) -> EncodedRevision {
         var item = first
         try forEach(of: first.revision) { row throws(DiskError) in
             let part = try store.encodedRevision(row)
@@ -129,15 +129,15 @@ struct HistoryParts {
         of revision: Revision, _ body: ([UInt8]) throws(DiskError) -> Revision
     ) throws(DiskError) {
         guard !isEmpty else { return }
-        let rest = try store.database.prepare("SELECT part, events FROM more WHERE revision = ?1 ORDER BY part")
+        let statement = try store.database.prepare("SELECT part, events FROM more WHERE revision = ?1 ORDER BY part")
             .bind(1, revision.rawValue)
-        defer { rest.reset() }
-        var last: Int64 = 0
-        while try rest.step() {
-            guard rest.integer(0) == last &+ 1, try body(rest.bytes(1)) == revision else {
+        defer { statement.reset() }
+        var previous: Int64 = 0
+        while try statement.step() {
+            guard statement.integer(0) == previous &+ 1, try body(statement.bytes(1)) == revision else {
                 throw .damaged("state.sqlite: a part of revision \(revision) is missing")
             }
-            last &+= 1
+            previous &+= 1
         }
     }
 }

@@ -6,49 +6,50 @@ import Synchronization
 
 extension StateStore {
     /// The result of reading the database.
-    enum Found {
+    enum LoadResult {
         /// Nothing was ever written.
-        case nothing
+        case empty
         /// The state is intact.
-        case whole(StateMachine, Configuration)
+        case intact(StateMachine, Configuration)
         /// The applied index and the members are known, but other parts are damaged. The text describes the damage.
         case damaged(String, StateMachine, Configuration)
         /// No part of the database can be trusted. The text describes the damage.
-        case unknown(String)
+        case unusable(String)
     }
 
-    func load() throws(DiskError) -> Found {
-        let found: Found
-        do throws(DiskError) { found = try read() } catch {
+    /// Reads the whole database. Damage is returned as a result; only other errors are thrown.
+    func load() throws(DiskError) -> LoadResult {
+        let result: LoadResult
+        do throws(DiskError) { result = try read() } catch {
             guard case .damaged(let text) = error else { throw error }
-            found = .unknown(text)
+            result = .unusable(text)
         }
-        let copied = copiedMembers()
-        guarded.withLock { guarded in
-            switch found {
-            case .nothing: break
-            case .whole(let state, let configuration):
-                guarded.present = copy(configuration, state.sortedMembers)
-                guarded.copied = copied
-            case .damaged(let text, let state, _): guarded = Guarded(applied: state.appliedIndex, damage: text)
-            case .unknown(let text): guarded = Guarded(damage: text)
+        let savedMembers = copiedMembers()
+        mutable.withLock { mutable in
+            switch result {
+            case .empty: break
+            case .intact(let state, let configuration):
+                mutable.currentMembers = makeMembersCopy(configuration, state.sortedMembers)
+                mutable.savedMembers = savedMembers
+            case .damaged(let text, let state, _): mutable = MutableState(applied: state.appliedIndex, damage: text)
+            case .unusable(let text): mutable = MutableState(damage: text)
             }
         }
-        return found
+        return result
     }
 
-    private func read() throws(DiskError) -> Found {
-        let (damage, schema) = guarded.withLock { ($0.damage, $0.schema) }
-        if let damage { return .unknown(damage) }
+    private func read() throws(DiskError) -> LoadResult {
+        let (damage, schema) = mutable.withLock { ($0.damage, $0.schema) }
+        if let damage { return .unusable(damage) }
         // The recorded damage is checked first: an unreadable file would also fail the checks below, in many ways.
-        let verdict = try verdict()
-        if verdict == .unreadable { database.isUnreadable = true }
-        if let name = schema.altered { return .unknown("state.sqlite: the schema of its table \(name) was altered") }
-        guard !schema.missing.contains("meta") || schema.isNew else { return .unknown("state.sqlite: a table is gone") }
+        let condition = try storedCondition()
+        if condition == .unreadable { database.isUnreadable = true }
+        if let name = schema.altered { return .unusable("state.sqlite: the schema of its table \(name) was altered") }
+        guard !schema.missing.contains("meta") || schema.isNew else { return .unusable("state.sqlite: a table is gone") }
         let meta = try database.prepare("SELECT format, counters, configuration, members FROM meta WHERE id = 0")
         defer { meta.reset() }
         guard try meta.step() else {
-            return try isEmpty() ? .nothing : .unknown("state.sqlite: its applied index is missing")
+            return try isEmpty() ? .empty : .unusable("state.sqlite: its applied index is missing")
         }
         let format = meta.integer(0)
         guard format <= Self.formats.upperBound else {
@@ -56,41 +57,41 @@ extension StateStore {
         }
         guard Self.formats.contains(format) else { throw .damaged("state.sqlite has no format") }
         // Earlier formats had fewer tables.
-        if format > 3, let name = schema.missing.first { return .unknown("state.sqlite: its table \(name) is gone") }
+        if format > 3, let name = schema.missing.first { return .unusable("state.sqlite: its table \(name) is gone") }
         if !schema.missing.isEmpty { try Self.makeTables(database) }
-        let head = try head(of: meta, format)
+        let metadata = try decodeMetadata(of: meta, format)
         do throws(DiskError) {
-            let state = try loadState(head.counters, head.members, isFolded: format == 1)
-            guard verdict == .intact || verdict == .historyUnreadable else {
-                return .damaged("state.sqlite: damage was found before", state, head.configuration)
+            let state = try loadState(metadata.counters, metadata.members, isFormat1: format == 1)
+            guard condition == .intact || condition == .historyUnreadable else {
+                return .damaged("state.sqlite: damage was found before", state, metadata.configuration)
             }
-            guard head.hash.map({ $0 == state.stateHash }) ?? true else {
-                return .damaged("state.sqlite: its keys do not match their hash", state, head.configuration)
+            guard metadata.hash.map({ $0 == state.stateHash }) ?? true else {
+                return .damaged("state.sqlite: its keys do not match their hash", state, metadata.configuration)
             }
-            if verdict == .historyUnreadable { try verifyHistory(head.counters) }
-            return .whole(state, head.configuration)
+            if condition == .historyUnreadable { try verifyHistory(metadata.counters) }
+            return .intact(state, metadata.configuration)
         } catch {
             guard case .damaged(let text) = error else { throw error }
-            return .damaged(text, StateMachine(head.counters, head.members), head.configuration)
+            return .damaged(text, StateMachine(metadata.counters, metadata.members), metadata.configuration)
         }
     }
 
     /// The contents of the `meta` row: the applied index and other counters, the state's hash, and the members.
-    private struct Head {
+    private struct Metadata {
         var counters: StateCounters
         var hash: UInt64?
         var members: [Member]
         var configuration: Configuration
     }
 
-    private func head(of meta: Statement, _ format: Int64) throws(DiskError) -> Head {
-        let numbers = try numbers(of: meta, isSummed: format > 2)
-        let (counters, hash, owner) = try decode(numbers) { (r: inout ByteReader) throws(DecodeError) in
+    private func decodeMetadata(of meta: Statement, _ format: Int64) throws(DiskError) -> Metadata {
+        let encodedCounters = try verifiedCounters(of: meta, hasChecksum: format > 2)
+        let (counters, hash, storedCluster) = try decode(encodedCounters) { (r: inout ByteReader) throws(DecodeError) in
             try r.countersHashAndCluster()
         }
-        if let cluster, let owner, owner != cluster {
+        if let cluster, let storedCluster, storedCluster != cluster {
             throw .failed(
-                "state.sqlite belongs to cluster \(String(owner, radix: 16)), this member to "
+                "state.sqlite belongs to cluster \(String(storedCluster, radix: 16)), this member to "
                     + "\(String(cluster, radix: 16)): put back its own, or remove the member and let it join anew")
         }
         let members = try decode(meta.bytes(3)) { (r: inout ByteReader) throws(DecodeError) in
@@ -98,31 +99,31 @@ extension StateStore {
         }
         let configuration = meta.bytes(2).isEmpty ? Configuration.empty : Configuration(decoding: meta.bytes(2))
         guard let configuration, counters.isPossible else { throw .damaged("state.sqlite: configuration") }
-        return Head(counters: counters, hash: hash, members: members, configuration: configuration)
+        return Metadata(counters: counters, hash: hash, members: members, configuration: configuration)
     }
 
     private func loadState(
-        _ counters: StateCounters, _ members: [Member], isFolded: Bool
+        _ counters: StateCounters, _ members: [Member], isFormat1: Bool
     ) throws(DiskError) -> StateMachine {
         var builder = OrderedTreeBuilder()
-        try rows(
+        try forEachRow(
             "SELECT record FROM current ORDER BY key", { (r: inout ByteReader) throws(DecodeError) in try r.record() }
         ) {
             builder.append($0)
         }
         guard var records = builder.finish() else { throw .damaged("state.sqlite: keys out of order") }
-        let folding = try replay(onto: &records, through: counters.revision, isFolded: isFolded)
+        let folding = try replay(onto: &records, through: counters.revision, isFormat1: isFormat1)
         var leases: [Lease] = []
-        try rows("SELECT lease FROM leases ORDER BY id", { (r: inout ByteReader) throws(DecodeError) in try r.lease() })
+        try forEachRow("SELECT lease FROM leases ORDER BY id", { (r: inout ByteReader) throws(DecodeError) in try r.lease() })
         {
             leases.append($0)
         }
         var sessions: [Session] = []
-        try rows("SELECT session FROM sessions", { (r: inout ByteReader) throws(DecodeError) in try r.session() }) {
+        try forEachRow("SELECT session FROM sessions", { (r: inout ByteReader) throws(DecodeError) in try r.session() }) {
             sessions.append($0)
         }
         let history = try loadHistory(counters)
-        guarded.withLock { $0 = Guarded(applied: counters.applied.index, folding: folding) }
+        mutable.withLock { $0 = MutableState(applied: counters.applied.index, folding: folding) }
         return StateMachine(
             counters: counters, records: records, leases: leases, sessions: sessions, members: members, history: history
         )
@@ -139,7 +140,7 @@ extension StateStore {
         let parts = try HistoryParts(self)
         // Revisions that do not fit into the window are not read.
         while bytes <= EventWindow.bytesMaxDefault, try newest.step() {
-            let item = try parts.whole(try revisionEvents(newest.bytes(0)))
+            let item = try parts.assemble(try revisionEvents(newest.bytes(0)))
             bytes += item.bytes
             history.append(item)
         }
@@ -147,40 +148,41 @@ extension StateStore {
     }
 
     /// The encoded counters from the `meta` row. If the row has a checksum, the whole row is verified.
-    private func numbers(of meta: Statement, isSummed: Bool) throws(DiskError) -> [UInt8] {
+    private func verifiedCounters(of meta: Statement, hasChecksum: Bool) throws(DiskError) -> [UInt8] {
         let bytes = meta.bytes(1)
-        guard isSummed else { return bytes }
-        let numbers = Array(bytes.dropLast(8))
-        var sum = ByteWriter()
-        sum.put(fixed: Self.sum([numbers, meta.bytes(2), meta.bytes(3)]))
-        guard sum.bytes == Array(bytes.suffix(8)) else {
+        guard hasChecksum else { return bytes }
+        let encodedCounters = Array(bytes.dropLast(8))
+        var expected = ByteWriter()
+        expected.put(fixed: Self.checksum([encodedCounters, meta.bytes(2), meta.bytes(3)]))
+        guard expected.bytes == Array(bytes.suffix(8)) else {
             throw .damaged("state.sqlite: its applied index or its members do not match their checksum")
         }
-        return numbers
+        return encodedCounters
     }
 
-    private func rows<T>(
-        _ sql: String, _ decoded: (inout ByteReader) throws(DecodeError) -> T, _ take: (T) -> Void
+    /// Runs a query, decodes the first column of each row and passes it to `body`.
+    private func forEachRow<T>(
+        _ sql: String, _ decodeRow: (inout ByteReader) throws(DecodeError) -> T, _ body: (T) -> Void
     ) throws(DiskError) {
         let statement = try database.prepare(sql)
         defer { statement.reset() }
         var count = 0
         while try statement.step() {
-            take(try decode(statement.bytes(0), decoded))
+            body(try decode(statement.bytes(0), decodeRow))
             count += 1
-            if count % Self.rowsPerQuestion == 0, !isWanted() { throw .failed("reading state.sqlite was cancelled") }
+            if count % Self.rowsPerCancellationCheck == 0, !shouldContinue() { throw .failed("reading state.sqlite was cancelled") }
         }
     }
 
-    /// The number of rows between two calls of `isWanted`.
-    private static var rowsPerQuestion: Int { 1024 }
+    /// The number of rows between two calls of `shouldContinue`.
+    private static var rowsPerCancellationCheck: Int { 1024 }
 
     func decode<T>(
-        _ bytes: [UInt8], _ decoded: (inout ByteReader) throws(DecodeError) -> T
+        _ bytes: [UInt8], _ decodeRow: (inout ByteReader) throws(DecodeError) -> T
     ) throws(DiskError) -> T {
         var reader = ByteReader(bytes)
         do throws(DecodeError) {
-            let value = try decoded(&reader)
+            let value = try decodeRow(&reader)
             guard reader.isAtEnd else { throw DecodeError() }
             return value
         } catch { throw .damaged("state.sqlite: a row cannot be read") }

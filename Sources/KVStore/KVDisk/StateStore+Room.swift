@@ -8,15 +8,16 @@ extension StateStore {
     /// The free space inside the database file, which later writes reuse.
     package var reusableBytes: Int { reusable.load(ordering: .relaxed) }
 
-    func noteReusable() throws(DiskError) {
-        var product = 1
+    /// Recomputes `reusableBytes` as the number of free pages times the page size.
+    func updateReusableBytes() throws(DiskError) {
+        var freeBytes = 1
         for name in ["freelist_count", "page_size"] {
-            let number = try database.prepare("PRAGMA \(name)")
-            defer { number.reset() }
-            guard try number.step() else { return }
-            product = product.multipliedReportingOverflow(by: Int(number.integer(0))).partialValue
+            let statement = try database.prepare("PRAGMA \(name)")
+            defer { statement.reset() }
+            guard try statement.step() else { return }
+            freeBytes = freeBytes.multipliedReportingOverflow(by: Int(statement.integer(0))).partialValue
         }
-        reusable.store(max(0, product), ordering: .relaxed)
+        reusable.store(max(0, freeBytes), ordering: .relaxed)
     }
 
     /// Writes the changes. On a full disk it retries while `wait` returns true, and then throws. The WAL itself may
@@ -28,22 +29,24 @@ extension StateStore {
             do throws(DiskError) { return try write(changes) } catch {
                 guard case .full = error else { throw error }
                 failures += 1
-                if failures.nonzeroBitCount == 1 { try emptyLog() }
+                let isPowerOfTwo = failures.nonzeroBitCount == 1
+                if isPowerOfTwo { try checkpointIgnoringFullDisk() }
                 guard wait() else { throw error }
             }
         }
     }
 
-    private func emptyLog() throws(DiskError) {
+    private func checkpointIgnoringFullDisk() throws(DiskError) {
         do throws(DiskError) { try locked { _ throws(DiskError) in _ = try database.checkpoint() } } catch {
             guard case .full = error else { throw error }
         }
     }
 
+    /// Replaces the whole state. On a full disk it retries while `wait` returns true, and then throws.
     package func install(
         _ state: StateMachine, _ configuration: Configuration, wait: () -> Bool
     ) throws(DiskError) {
-        try waiting(wait) { () throws(DiskError) in try install(state, configuration) }
+        try retryingOnFullDisk(wait) { () throws(DiskError) in try install(state, configuration) }
     }
 
     /// Makes a checkpoint; nil if the disk is full. Nothing is lost then, because a later checkpoint includes the
@@ -55,7 +58,7 @@ extension StateStore {
         }
     }
 
-    private func waiting(_ wait: () -> Bool, _ body: () throws(DiskError) -> Void) throws(DiskError) {
+    private func retryingOnFullDisk(_ wait: () -> Bool, _ body: () throws(DiskError) -> Void) throws(DiskError) {
         while true {
             do throws(DiskError) { return try body() } catch {
                 guard case .full = error, wait() else { throw error }

@@ -2,6 +2,9 @@
 // the first write. Tables that earlier versions lacked are added.
 
 extension StateStore {
+    /// `meta` has the applied index and the members, `current` the latest record of each key, and `folded` the revision
+    /// up to which `current` is complete. `history` has one row for each revision, continued in `more` if it is large.
+    /// `times` maps revisions to wall-clock times. The SQL text is compared with the stored one, so it must not change.
     private static let tables: [(name: String, body: String)] = [
         (
             "meta",
@@ -37,17 +40,17 @@ extension StateStore {
 
     /// Creates the tables of a new database. For an existing one, reports which are missing or altered.
     static func prepareTables(_ database: Database) throws(DiskError) -> Schema {
-        let known = try database.prepare("SELECT name, sql FROM sqlite_master WHERE type = 'table'")
-        var found: [[UInt8]: [UInt8]] = [:]
-        while try known.step() { found[known.bytes(0)] = known.bytes(1) }
-        known.reset()
+        let statement = try database.prepare("SELECT name, sql FROM sqlite_master WHERE type = 'table'")
+        var sqlByName: [[UInt8]: [UInt8]] = [:]
+        while try statement.step() { sqlByName[statement.bytes(0)] = statement.bytes(1) }
+        statement.reset()
         var schema = Schema()
         for table in tables {
-            guard let text = found[Array(table.name.utf8)] else {
+            guard let sql = sqlByName[Array(table.name.utf8)] else {
                 schema.missing.append(table.name)
                 continue
             }
-            if text != Array("CREATE TABLE \(table.body)".utf8) { schema.altered = table.name }
+            if sql != Array("CREATE TABLE \(table.body)".utf8) { schema.altered = table.name }
         }
         guard schema.altered == nil else { return schema }
         // The file was opened for writing, so only a damaged header makes SQLite call it read-only.
@@ -66,9 +69,9 @@ extension StateStore {
     /// Whether all tables are empty, as they are if the first start was interrupted.
     func isEmpty() throws(DiskError) -> Bool {
         for table in Self.tables {
-            let any = try database.prepare("SELECT 1 FROM \(table.name) LIMIT 1")
-            defer { any.reset() }
-            if try any.step() { return false }
+            let probe = try database.prepare("SELECT 1 FROM \(table.name) LIMIT 1")
+            defer { probe.reset() }
+            if try probe.step() { return false }
         }
         return true
     }

@@ -10,7 +10,7 @@ import Synchronization
 /// holds a lock.
 package final class StateStore: Sendable {
     /// The mutable fields, which the lock protects.
-    struct Guarded {
+    struct MutableState {
         var applied = LogIndex.zero
         /// The revision below which all history rows have been deleted.
         var compacted = Revision.zero
@@ -20,9 +20,9 @@ package final class StateStore: Sendable {
         /// The database schema as it was found at startup.
         var schema = Schema()
         /// The member list as of the last write.
-        var present: MembersCopy?
+        var currentMembers: MembersCopy?
         /// The member list as it is stored in the separate file.
-        var copied: MembersCopy?
+        var savedMembers: MembersCopy?
     }
     /// The number of compacted history rows that one write may delete, unless its own size allows more.
     package static let historyRowsPerStep = 4096
@@ -35,7 +35,7 @@ package final class StateStore: Sendable {
     static let formatWithAuth: Int64 = 6
     static let formats: ClosedRange<Int64> = 1...6
     let database: Database
-    let guarded = Mutex(Guarded())
+    let mutable = Mutex(MutableState())
     /// The free bytes inside the database file as of the last write. Deleted and compacted rows leave this space.
     let reusable = Atomic<Int>(0)
 
@@ -45,20 +45,20 @@ package final class StateStore: Sendable {
     /// The storage for the copy of the member list; nil if no copy is kept.
     let members: (any MembersMedium)?
     /// Called periodically while the database is loaded. Loading is cancelled when it returns false.
-    let isWanted: @Sendable () -> Bool
+    let shouldContinue: @Sendable () -> Bool
 
     /// Opens the database. Throws `.damaged` if the file is not a database at all. In simulations, `vfs` names the
     /// SQLite VFS that simulates the files.
     package init(
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
-        isWanted: @escaping @Sendable () -> Bool = { true }
+        shouldContinue: @escaping @Sendable () -> Bool = { true }
     ) throws(DiskError) {
-        self.isWanted = isWanted
+        self.shouldContinue = shouldContinue
         self.cluster = cluster
         self.members = members
         database = try Database(path: path, durability: .normal, vfs: vfs)
         let schema = try Self.prepareTables(database)
-        guarded.withLock { $0.schema = schema }
+        mutable.withLock { $0.schema = schema }
     }
 
     /// Opens the database. If the file is not a usable database, calls `setAside` and returns a new store that is
@@ -67,8 +67,8 @@ package final class StateStore: Sendable {
         path: String, vfs: String? = nil, cluster: UInt64? = nil, members: (any MembersMedium)? = nil,
         setAside: () throws(DiskError) -> Void
     ) throws(DiskError) -> StateStore {
-        let stood = try openOrStandIn(path: path, vfs: vfs, cluster: cluster, members: members)
-        guard let damage = stood.unreadable else { return stood }
+        let opened = try openOrPlaceholder(path: path, vfs: vfs, cluster: cluster, members: members)
+        guard let damage = opened.unreadableReason else { return opened }
         try setAside()
         let store = try StateStore(path: path, vfs: vfs, cluster: cluster, members: members)
         store.requireRebuild(damage)
@@ -77,15 +77,15 @@ package final class StateStore: Sendable {
 
     /// Opens the database. If the file is not a usable database, leaves it untouched and returns an empty in-memory
     /// store. The caller can then find out whether this member can get its state elsewhere.
-    static func openOrStandIn(
+    static func openOrPlaceholder(
         path: String, vfs: String? = nil, cluster: UInt64?, members: (any MembersMedium)?,
-        isWanted: @escaping @Sendable () -> Bool = { true }
+        shouldContinue: @escaping @Sendable () -> Bool = { true }
     ) throws(DiskError) -> StateStore {
         var damage = ""
         // Tried twice, because a read error may be temporary.
         for _ in 0..<2 {
             do throws(DiskError) {
-                return try StateStore(path: path, vfs: vfs, cluster: cluster, members: members, isWanted: isWanted)
+                return try StateStore(path: path, vfs: vfs, cluster: cluster, members: members, shouldContinue: shouldContinue)
             } catch {
                 guard case .damaged(let text) = error else { throw error }
                 damage = text
@@ -100,10 +100,10 @@ package final class StateStore: Sendable {
     /// Writes the changes in one transaction. Changes that are older than the stored state are ignored, because a
     /// snapshot has overtaken them. Changes that would leave a gap are refused.
     package func write(_ changes: StateChanges) throws(DiskError) {
-        try recordingDamage { guarded throws(DiskError) in
-            guard changes.counters.applied.index > guarded.applied else { return }
-            guard changes.after <= guarded.applied else {
-                throw .failed("state.sqlite: changes after \(changes.after) do not follow on \(guarded.applied)")
+        try recordingDamage { mutable throws(DiskError) in
+            guard changes.counters.applied.index > mutable.applied else { return }
+            guard changes.after <= mutable.applied else {
+                throw .failed("state.sqlite: changes after \(changes.after) do not follow on \(mutable.applied)")
             }
             try database.transaction { () throws(DiskError) in
                 try writeHistory(changes.events)
@@ -112,30 +112,30 @@ package final class StateStore: Sendable {
                 try writeMeta(changes.counters, changes.hash, changes.configuration, changes.members)
                 try write(changes.times, compacted: changes.counters.compactRevision)
             }
-            guarded.applied = changes.counters.applied.index
-            guarded.present = copy(changes.configuration, changes.members)
-            guarded.folding.note(changes.events, through: changes.counters.revision)
-            try foldIfDue(needs: changes.counters.compactRevision, &guarded)
+            mutable.applied = changes.counters.applied.index
+            mutable.currentMembers = makeMembersCopy(changes.configuration, changes.members)
+            mutable.folding.add(changes.events, through: changes.counters.revision)
+            try foldIfDue(needs: changes.counters.compactRevision, &mutable)
             try trimHistory(
                 to: changes.counters.compactRevision, rows: max(Self.historyRowsPerStep, 2 * changes.events.count),
-                &guarded)
-            try noteReusable()
+                &mutable)
+            try updateReusableBytes()
         }
     }
 
     /// Syncs everything that was written, and returns the applied index.
     package func checkpoint() throws(DiskError) -> LogIndex {
-        try locked { guarded throws(DiskError) in
-            try copyMembers(&guarded)
+        try locked { mutable throws(DiskError) in
+            try saveMembersCopy(&mutable)
             try database.checkpoint()
-            return guarded.applied
+            return mutable.applied
         }
     }
 
     /// Replaces the whole state and syncs it. A damaged database is rebuilt from scratch.
     package func install(_ state: StateMachine, _ configuration: Configuration) throws(DiskError) {
-        try recordingDamage { guarded throws(DiskError) in
-            if guarded.damage != nil {
+        try recordingDamage { mutable throws(DiskError) in
+            if mutable.damage != nil {
                 try rebuild(state, configuration)
             } else {
                 do throws(DiskError) { try replaceRows(state, configuration) } catch {
@@ -144,10 +144,10 @@ package final class StateStore: Sendable {
                 }
             }
             try database.checkpoint()
-            let copied = guarded.copied
-            guarded = Guarded(applied: state.appliedIndex, folding: Folding(through: state.revision))
-            (guarded.present, guarded.copied) = (copy(configuration, state.sortedMembers), copied)
-            try copyMembers(&guarded)
+            let savedMembers = mutable.savedMembers
+            mutable = MutableState(applied: state.appliedIndex, folding: Folding(through: state.revision))
+            (mutable.currentMembers, mutable.savedMembers) = (makeMembersCopy(configuration, state.sortedMembers), savedMembers)
+            try saveMembersCopy(&mutable)
         }
     }
 
@@ -158,15 +158,15 @@ package final class StateStore: Sendable {
             }
             try writeAll(state)
             try writeMeta(state.counters, state.stateHash, configuration, state.sortedMembers)
-            try writeFolded(state.revision)
-            try record(.intact)
+            try writeFoldedRevision(state.revision)
+            try storeCondition(.intact)
         }
     }
 
     /// Runs `body` under the lock. The error travels in a `Result`, to keep its type.
-    func locked<T: Sendable>(_ body: (inout Guarded) throws(DiskError) -> T) throws(DiskError) -> T {
-        let result: Result<T, DiskError> = guarded.withLock { guarded in
-            do throws(DiskError) { return .success(try body(&guarded)) } catch { return .failure(error) }
+    func locked<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T {
+        let result: Result<T, DiskError> = mutable.withLock { mutable in
+            do throws(DiskError) { return .success(try body(&mutable)) } catch { return .failure(error) }
         }
         return try result.get()
     }
@@ -175,16 +175,16 @@ package final class StateStore: Sendable {
     func create(_ configuration: Configuration) throws(DiskError) {
         try database.transaction { () throws(DiskError) in
             try writeMeta(StateCounters(), nil, configuration, [])
-            try writeFolded(StateCounters().revision)
+            try writeFoldedRevision(StateCounters().revision)
         }
         try database.checkpoint()
-        try locked { guarded throws(DiskError) in
-            guarded.present = copy(configuration, [])
-            try copyMembers(&guarded)
+        try locked { mutable throws(DiskError) in
+            mutable.currentMembers = makeMembersCopy(configuration, [])
+            try saveMembersCopy(&mutable)
         }
     }
 
-    func copy(_ configuration: Configuration, _ members: [Member]) -> MembersCopy {
+    func makeMembersCopy(_ configuration: Configuration, _ members: [Member]) -> MembersCopy {
         MembersCopy(cluster: cluster, configuration: configuration, members: members)
     }
 }
@@ -197,18 +197,18 @@ extension StateStore {
         let statement = try database.prepare("INSERT OR REPLACE INTO history(revision, events) VALUES(?1, ?2)")
         for item in items {
             let parts = item.parts(bytesMax: Self.historyRowBytesMax)
-            try statement.bind(1, item.revision.rawValue).bind(2, row(parts[0])).run()
+            try statement.bind(1, item.revision.rawValue).bind(2, encodeRow(parts[0])).run()
             for (number, part) in parts.enumerated().dropFirst() {
                 try database.prepare("INSERT OR REPLACE INTO more(revision, part, events) VALUES(?1, ?2, ?3)")
-                    .bind(1, part.revision.rawValue).bind(2, Int64(number)).bind(3, row(part)).run()
+                    .bind(1, part.revision.rawValue).bind(2, Int64(number)).bind(3, encodeRow(part)).run()
             }
         }
     }
 
-    private func row(_ part: RevisionEvents) -> [UInt8] {
+    private func encodeRow(_ part: RevisionEvents) -> [UInt8] {
         var writer = ByteWriter(capacity: part.bytes)
         writer.put(part)
-        writer.put(fixed: Self.sum([writer.bytes]))
+        writer.put(fixed: Self.checksum([writer.bytes]))
         return writer.bytes
     }
 
@@ -246,28 +246,28 @@ extension StateStore {
         writer.put(optional: cluster) { $0.put(fixed: $1) }
         if let auth = counters.auth { writer.put(auth: auth) }
         let format = counters.auth == nil ? Self.format : Self.formatWithAuth
-        var directory = ByteWriter()
-        directory.put(list: members) { $0.put($1) }
-        let peers = configuration.voters.isEmpty ? [] : configuration.encode()
-        writer.put(fixed: Self.sum([writer.bytes, peers, directory.bytes]))
+        var memberList = ByteWriter()
+        memberList.put(list: members) { $0.put($1) }
+        let encodedConfiguration = configuration.voters.isEmpty ? [] : configuration.encode()
+        writer.put(fixed: Self.checksum([writer.bytes, encodedConfiguration, memberList.bytes]))
         try database.prepare(
             "INSERT OR REPLACE INTO meta(id, format, counters, configuration, members) "
                 + "VALUES(0, \(format), ?1, ?2, ?3)"
-        ).bind(1, writer.bytes).bind(2, peers).bind(3, directory.bytes).run()
+        ).bind(1, writer.bytes).bind(2, encodedConfiguration).bind(3, memberList.bytes).run()
     }
 
     /// Deletes at most `rows` history rows below `revision`, and leaves the rest to later batches. Rows that the table
     /// of records still needs are kept.
-    private func trimHistory(to revision: Revision, rows: Int, _ guarded: inout Guarded) throws(DiskError) {
-        guard revision > guarded.compacted else { return }
+    private func trimHistory(to revision: Revision, rows: Int, _ mutable: inout MutableState) throws(DiskError) {
+        guard revision > mutable.compacted else { return }
         let statement = try database.prepare("SELECT min(revision) FROM history")
         let oldest = try statement.step() ? statement.integer(0) : revision.rawValue
         statement.reset()
-        let needless = min(revision.rawValue, guarded.folding.folded.rawValue &+ 1)
-        let bound = min(needless, max(oldest, 0) &+ Int64(rows))
+        let firstNeeded = min(revision.rawValue, mutable.folding.foldedRevision.rawValue &+ 1)
+        let bound = min(firstNeeded, max(oldest, 0) &+ Int64(rows))
         try database.prepare("DELETE FROM history WHERE revision < ?1").bind(1, bound).run()
         try database.prepare("DELETE FROM more WHERE revision < ?1").bind(1, bound).run()
-        if bound == revision.rawValue { guarded.compacted = revision }
+        if bound == revision.rawValue { mutable.compacted = revision }
     }
 
     private func writeAll(_ state: StateMachine) throws(DiskError) {

@@ -9,13 +9,13 @@
 import CSQLite
 import Glibc
 
-struct WALRepetition {
-    private static let headBytes = 32
-    private static let frameHeadBytes = 24
+struct WALRewriter {
+    private static let headerBytes = 32
+    private static let frameHeaderBytes = 24
     private static let magic: UInt32 = 0x377f_0682
     private static let pageBytesMax = 65_536
     /// The size of one write. SQLite's default VFS accepts only writes of less than 128 KiB.
-    private static let pieceBytes = 64 << 10
+    private static let chunkBytes = 64 << 10
 
     private let file: UnsafeMutablePointer<sqlite3_file>
     private let methods: sqlite3_io_methods
@@ -25,75 +25,77 @@ struct WALRepetition {
     /// no WAL.
     static func run(_ databasePath: String, vfs name: String?) throws(DiskError) {
         let path = databasePath + "-wal"
-        guard databasePath != ":memory:", let files = sqlite3_vfs_find(name) else { return }
+        guard databasePath != ":memory:", let vfs = sqlite3_vfs_find(name) else { return }
         var exists: Int32 = 0
-        guard files.pointee.xAccess?(files, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK, exists != 0 else {
+        guard vfs.pointee.xAccess?(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK, exists != 0 else {
             return
         }
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: Int(files.pointee.szOsFile), alignment: 16)
-        memory.initializeMemory(as: UInt8.self, repeating: 0, count: Int(files.pointee.szOsFile))
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: Int(vfs.pointee.szOsFile), alignment: 16)
+        memory.initializeMemory(as: UInt8.self, repeating: 0, count: Int(vfs.pointee.szOsFile))
         defer { memory.deallocate() }
         let file = memory.assumingMemoryBound(to: sqlite3_file.self)
         // SQLite keeps the pointer as long as the file is open.
-        guard let words = strdup(path) else { throw .failed("\(path): out of memory") }
-        defer { free(words) }
-        let code = files.pointee.xOpen?(files, words, file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_WAL, nil)
+        guard let pathCopy = strdup(path) else { throw .failed("\(path): out of memory") }
+        defer { free(pathCopy) }
+        let code = vfs.pointee.xOpen?(vfs, pathCopy, file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_WAL, nil)
         guard code == SQLITE_OK, let methods = file.pointee.pMethods else { throw .failed("\(path) cannot be opened") }
         defer { _ = methods.pointee.xClose?(file) }
-        try WALRepetition(file: file, methods: methods.pointee, path: path).run()
+        try WALRewriter(file: file, methods: methods.pointee, path: path).run()
     }
 
     private func run() throws(DiskError) {
-        let end = try usedEnd()
+        let end = try endOfValidFrames()
         guard end > 0 else { return }
         var offset = 0
         while offset < end {
-            var piece = [UInt8](repeating: 0, count: min(Self.pieceBytes, end - offset))
-            guard try read(&piece, at: offset) else { throw .failed("\(path) became shorter") }
-            let code = piece.withUnsafeBytes { methods.xWrite?(file, $0.baseAddress, Int32($0.count), Int64(offset)) }
+            var chunk = [UInt8](repeating: 0, count: min(Self.chunkBytes, end - offset))
+            guard try read(&chunk, at: offset) else { throw .failed("\(path) became shorter") }
+            let code = chunk.withUnsafeBytes { methods.xWrite?(file, $0.baseAddress, Int32($0.count), Int64(offset)) }
             try check(code, "written again")
-            offset += piece.count
+            offset += chunk.count
         }
         try check(methods.xSync?(file, SQLITE_SYNC_NORMAL), "synced")
     }
 
     /// The end of the WAL's valid frames; later ones are from an earlier use of the file. 0 without a valid header.
-    private func usedEnd() throws(DiskError) -> Int {
+    private func endOfValidFrames() throws(DiskError) -> Int {
         var size: Int64 = 0
         try check(methods.xFileSize?(file, &size), "measured")
-        var head = [UInt8](repeating: 0, count: Self.headBytes)
-        guard size >= Int64(Self.headBytes), try read(&head, at: 0) else { return 0 }
-        let pageBytes = Int(word(head, 8))
-        guard word(head, 0) & ~1 == Self.magic, pageBytes >= 512, pageBytes <= Self.pageBytesMax else { return 0 }
-        let salts = head[16..<24]
-        var end = Self.headBytes
-        var frame = [UInt8](repeating: 0, count: Self.frameHeadBytes)
-        while end + Self.frameHeadBytes + pageBytes <= Int(size), try read(&frame, at: end), frame[8..<16] == salts {
-            end += Self.frameHeadBytes + pageBytes
+        var header = [UInt8](repeating: 0, count: Self.headerBytes)
+        guard size >= Int64(Self.headerBytes), try read(&header, at: 0) else { return 0 }
+        // The header has the magic number at offset 0 (its lowest bit varies), the page size at 8 and two salts at 16.
+        // A frame is valid only if it repeats those salts, at its offset 8.
+        let pageBytes = Int(bigEndianUInt32(header, 8))
+        guard bigEndianUInt32(header, 0) & ~1 == Self.magic, pageBytes >= 512, pageBytes <= Self.pageBytesMax else { return 0 }
+        let salts = header[16..<24]
+        var end = Self.headerBytes
+        var frame = [UInt8](repeating: 0, count: Self.frameHeaderBytes)
+        while end + Self.frameHeaderBytes + pageBytes <= Int(size), try read(&frame, at: end), frame[8..<16] == salts {
+            end += Self.frameHeaderBytes + pageBytes
         }
         return end
     }
 
-    private func word(_ bytes: [UInt8], _ place: Int) -> UInt32 {
-        bytes[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) }
+    private func bigEndianUInt32(_ bytes: [UInt8], _ offset: Int) -> UInt32 {
+        bytes[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) }
     }
 
     /// Fills `bytes` from `offset`. Returns false if the file is too short.
     private func read(_ bytes: inout [UInt8], at offset: Int) throws(DiskError) -> Bool {
         let count = Int32(bytes.count)
         let code = bytes.withUnsafeMutableBytes { methods.xRead?(file, $0.baseAddress, count, Int64(offset)) }
-        // This is SQLITE_IOERR_SHORT_READ.
-        if code == SQLITE_IOERR | 2 << 8 { return false }
+        if code == SQLiteIOError.shortRead { return false }
         try check(code, "read")
         return true
     }
 
-    private func check(_ code: Int32?, _ deed: String) throws(DiskError) {
+    /// Throws if `code` is an error. `pastParticiple` completes the message "could not be ...".
+    private func check(_ code: Int32?, _ pastParticiple: String) throws(DiskError) {
         guard let code, code != SQLITE_OK else { return }
         switch code & 0xff {
-        case SQLITE_FULL: throw .full("\(path) could not be \(deed)")
-        case SQLITE_IOERR where code == SQLITE_IOERR | 1 << 8: throw .damaged("\(path) could not be \(deed)")
-        default: throw .failed("\(path) could not be \(deed): \(code)")
+        case SQLITE_FULL: throw .full("\(path) could not be \(pastParticiple)")
+        case SQLITE_IOERR where code == SQLiteIOError.read: throw .damaged("\(path) could not be \(pastParticiple)")
+        default: throw .failed("\(path) could not be \(pastParticiple): \(code)")
         }
     }
 }

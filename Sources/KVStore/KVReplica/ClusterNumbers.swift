@@ -5,7 +5,7 @@ import KVCore
 import Raft
 
 /// The ID of the cluster and the IDs of its members, derived from the flags or read from a data directory.
-package struct ClusterNumbers: Hashable, Sendable {
+package struct ClusterIDs: Hashable, Sendable {
     package let cluster: UInt64
     package let peers: [PeerAddress]
     /// The name of the witness, if there is one.
@@ -14,19 +14,19 @@ package struct ClusterNumbers: Hashable, Sendable {
 
     /// The IDs of a new cluster.
     package init(token: String, members: [NamedAddress], witness: String? = nil) {
-        let list = members.map { "\($0.name)=\(Member.authority($0.host, $0.port))" }.sorted().joined(separator: ",")
-        let number = Self.number("\(token)\n\(list)" + (witness.map { "\nwitness \($0)" } ?? ""))
-        cluster = number
+        let memberList = members.map { "\($0.name)=\(Member.authority($0.host, $0.port))" }.sorted().joined(separator: ",")
+        let clusterID = Self.hashedID("\(token)\n\(memberList)" + (witness.map { "\nwitness \($0)" } ?? ""))
+        cluster = clusterID
         witnessName = witness
         peers = members.map { member in
-            let text = "\(number)\n\(member.name)=\(Member.authority(member.host, member.port))"
+            let text = "\(clusterID)\n\(member.name)=\(Member.authority(member.host, member.port))"
             return PeerAddress(
-                id: PeerID(Self.number(text)), name: member.name, host: member.host, port: member.port)
+                id: PeerID(Self.hashedID(text)), name: member.name, host: member.host, port: member.port)
         }
     }
 
     /// Derives the IDs as earlier Tern versions did, from the token and the member names alone.
-    private init(plain token: String, members: [NamedAddress], witness: String?) {
+    private init(legacy token: String, members: [NamedAddress], witness: String?) {
         cluster = fnv64(token)
         witnessName = witness
         peers = members.map { member in
@@ -41,36 +41,38 @@ package struct ClusterNumbers: Hashable, Sendable {
     package init(
         token: String, members: [NamedAddress], witness: String? = nil, of name: String, in directory: String
     ) throws(ConfigurationError) {
-        let new = ClusterNumbers(token: token, members: members, witness: witness)
+        let derived = ClusterIDs(token: token, members: members, witness: witness)
         guard StoreIdentity.hasData(directory) else {
-            self = new
+            self = derived
             return
         }
-        let plain = ClusterNumbers(plain: token, members: members, witness: witness)
+        let legacy = ClusterIDs(legacy: token, members: members, witness: witness)
         guard let identity = try StoreIdentity(directory) else {
-            self = plain
+            self = legacy
             return
         }
         // Finds the witness that the cluster was created with: the one whose derived cluster ID is the stored ID.
-        let begun = ([nil] + members.map(\.name)).lazy
-            .map { ClusterNumbers(token: token, members: members, witness: $0) }
+        let original = ([nil] + members.map(\.name)).lazy
+            .map { ClusterIDs(token: token, members: members, witness: $0) }
             .first { $0.cluster == identity.cluster }
-        guard let begun else {
-            self = identity.member == plain.peers.first { $0.name == name }?.id ? plain : new
+        guard let original else {
+            let legacyID = legacy.peers.first { $0.name == name }?.id
+            self = identity.member == legacyID ? legacy : derived
             return
         }
-        guard witness == nil || witness == begun.witnessName else {
+        guard witness == nil || witness == original.witnessName else {
             throw ConfigurationError(
                 "the data in \(directory) are of a cluster that began with "
-                    + (begun.witnessName.map { "\($0) as its witness" } ?? "no witness")
+                    + (original.witnessName.map { "\($0) as its witness" } ?? "no witness")
                     + ", and the flags name \(witness ?? "none"): correct --initial-witness")
         }
-        self = begun
+        self = original
     }
 
     package var witness: PeerID? { peers.first { $0.name == witnessName }?.id }
 
-    private static func number(_ text: String) -> UInt64 {
+    /// Hashes the text to an ID, which is never 0.
+    private static func hashedID(_ text: String) -> UInt64 {
         var hash = Hash64()
         hash.add(Array(text.utf8))
         return max(1, mix64(hash.value))

@@ -15,20 +15,20 @@ package struct DiskSpace: Hashable, Sendable {
 
     /// Measures the file system of `path`; nil if that fails. Blocks for as long as the disk hangs.
     package init?(of path: String) {
-        var facts = statvfs()
-        guard statvfs(path, &facts) == 0 else { return nil }
+        var stats = statvfs()
+        guard statvfs(path, &stats) == 0 else { return nil }
         func bytes(_ blocks: UInt) -> Int {
-            Int(clamping: blocks.multipliedReportingOverflow(by: facts.f_frsize).partialValue)
+            Int(clamping: blocks.multipliedReportingOverflow(by: stats.f_frsize).partialValue)
         }
-        self.init(freeBytes: bytes(facts.f_bavail), totalBytes: bytes(facts.f_blocks))
+        self.init(freeBytes: bytes(stats.f_bavail), totalBytes: bytes(stats.f_blocks))
     }
 }
 
 /// The threshold, and whether the free space is below it.
-package struct DiskRoom: Sendable {
-    /// The default threshold is 5 % of the file system (1 / `partDefault`), but at most this many bytes.
+package struct DiskSpaceMonitor: Sendable {
+    /// The default threshold is 5 % of the file system (1 / `defaultDivisor`), but at most this many bytes.
     static let bytesMinDefault = 256 << 20
-    private static let partDefault = 20
+    private static let defaultDivisor = 20
     /// The configured threshold in bytes. 0 selects the default; a negative value disables the check.
     let configuredBytes: Int
     package private(set) var isLow = false
@@ -38,16 +38,18 @@ package struct DiskRoom: Sendable {
     /// Returns the threshold in bytes for this file system; 0 if the check is disabled.
     package func bytesMin(of space: DiskSpace) -> Int {
         if configuredBytes != 0 { return max(0, configuredBytes) }
-        return min(Self.bytesMinDefault, space.totalBytes / Self.partDefault)
+        return min(Self.bytesMinDefault, space.totalBytes / Self.defaultDivisor)
     }
 
     /// Records a measurement and returns whether `isLow` changed. `reusableBytes` is the free space inside the
     /// database.
-    package mutating func note(_ space: DiskSpace, reusableBytes: Int) -> Bool {
-        let mark = bytesMin(of: space)
-        let (room, isMuch) = space.freeBytes.addingReportingOverflow(min(max(0, reusableBytes), mark / 2))
+    package mutating func update(_ space: DiskSpace, reusableBytes: Int) -> Bool {
+        let threshold = bytesMin(of: space)
+        let countedReusable = min(max(0, reusableBytes), threshold / 2)
+        let (available, didOverflow) = space.freeBytes.addingReportingOverflow(countedReusable)
         let wasLow = isLow
-        isLow = !isMuch && mark > 0 && (wasLow ? room < mark &+ mark / 4 : room < mark)
+        let requiredBytes = wasLow ? threshold &+ threshold / 4 : threshold
+        isLow = !didOverflow && threshold > 0 && available < requiredBytes
         return isLow != wasLow
     }
 }

@@ -7,21 +7,21 @@ import Raft
 
 struct FoundingCheck: Sendable {
     private static let retryMilliseconds: Int64 = 25
-    private static let answerSeconds: Int64 = 3
-    private static let reportSeconds: Int64 = 10
+    private static let timeoutSeconds: Int64 = 3
+    private static let logIntervalSeconds: Int64 = 10
     private let configuration: ReplicaConfiguration
     private let question: FoundingQuestion
     private let group: any EventLoopGroup
-    private let isOver: @Sendable () -> Bool
+    private let isStopped: @Sendable () -> Bool
 
     /// `directoryID` identifies this member's data directory; a directory that was emptied gets a new ID.
     init(
         _ configuration: ReplicaConfiguration, directoryID: UInt64, _ group: any EventLoopGroup,
-        isOver: @escaping @Sendable () -> Bool
+        isStopped: @escaping @Sendable () -> Bool
     ) {
         self.configuration = configuration
         self.group = group
-        self.isOver = isOver
+        self.isStopped = isStopped
         question = FoundingQuestion(member: configuration.id, directory: directoryID, joins: configuration.joins)
     }
 
@@ -45,35 +45,35 @@ struct FoundingCheck: Sendable {
             defer { tasks.cancelAll() }
             while foundingDecision.verdict == .open {
                 guard let next = await tasks.next(), let answer = next else { return nil }
-                let before = foundingDecision.round
+                let previousRound = foundingDecision.round
                 foundingDecision.note(answer.answer, by: answer.peer.id, asked: answer.round)
-                let round = foundingDecision.round, isNewRound = round != before
-                tasks.addTask { await ask(answer.peer, round: round, waits: !isNewRound) }
+                let round = foundingDecision.round, isNewRound = round != previousRound
+                tasks.addTask { await ask(answer.peer, round: round, pausesFirst: !isNewRound) }
             }
             return foundingDecision
         }
     }
 
-    /// Asks one peer until it answers. With `waits`, pauses first, because the peer has just answered in the same
+    /// Asks one peer until it answers. With `pausesFirst`, pauses first, because the peer has just answered in the same
     /// round.
-    private func ask(_ peer: PeerAddress, round: Int, waits: Bool = false) async -> Answer? {
-        let inquiry = PeerFounding(cluster: configuration.clusterID, question)
-        var reported = ContinuousClock.now
+    private func ask(_ peer: PeerAddress, round: Int, pausesFirst: Bool = false) async -> Answer? {
+        let request = PeerFounding(cluster: configuration.clusterID, question)
+        var lastLoggedAt = ContinuousClock.now
         var hasLogged = false
-        if waits, await !pause() { return nil }
-        while !isOver(), !Task.isCancelled {
+        if pausesFirst, await !pause() { return nil }
+        while !isStopped(), !Task.isCancelled {
             do {
-                let answer = try await inquiry.ask(
+                let answer = try await request.ask(
                     host: peer.host, port: peer.port, tls: configuration.tls, group: group,
-                    seconds: Self.answerSeconds)
+                    seconds: Self.timeoutSeconds)
                 return Answer(peer: peer, round: round, answer: answer)
             } catch {
                 // An unreachable peer may just start later, so it is logged only now and then. A peer that refuses this
                 // member's certificate or has other data will not change, so it is logged at once.
                 let isPermanent = PeerLink.isRefusedByTLS(error) || error is PeerProtocolError
-                if (isPermanent && !hasLogged) || ContinuousClock.now - reported >= .seconds(Self.reportSeconds) {
-                    (reported, hasLogged) = (.now, true)
-                    report(peer, error)
+                if (isPermanent && !hasLogged) || ContinuousClock.now - lastLoggedAt >= .seconds(Self.logIntervalSeconds) {
+                    (lastLoggedAt, hasLogged) = (.now, true)
+                    logWaiting(peer, error)
                 }
             }
             guard await pause() else { return nil }
@@ -86,14 +86,14 @@ struct FoundingCheck: Sendable {
         return true
     }
 
-    private func report(_ peer: PeerAddress, _ error: any Error) {
-        let what =
+    private func logWaiting(_ peer: PeerAddress, _ error: any Error) {
+        let message =
             configuration.joins
             ? "this member has no data, and waits until another member confirms that this one is new"
             : "this member has no data, and a new cluster begins only when every member has said that it has none "
                 + "either"
         configuration.logger.warning(
-            "\(what)",
+            "\(message)",
             metadata: [
                 "missing": "\(peer.name)", "address": "\(Member.authority(peer.host, peer.port))", "error": "\(error)"
             ])

@@ -7,7 +7,7 @@ import Raft
 
 package struct FoundingMark: Hashable, Sendable {
     package static let fileName = "founding"
-    private static let heading = "tern founding 1"
+    private static let header = "tern founding 1"
     /// The random ID of this data directory.
     package let directory: UInt64
     /// The other members have confirmed that this member may take part.
@@ -25,13 +25,13 @@ package struct FoundingMark: Hashable, Sendable {
         let path = "\(folder)/\(Self.fileName)"
         guard PrivateFile.exists(path) else { return nil }
         let lines = try PrivateFile.read(path).split(separator: "\n")
-        guard lines.count >= 2, lines[0] == Self.heading,
-            let own = Self.pair(lines[1], "directory"), own.count == 1
+        guard lines.count >= 2, lines[0] == Self.header,
+            let directoryIDs = Self.hexFields(lines[1], "directory"), directoryIDs.count == 1
         else { throw ConfigurationError("\(path) is malformed") }
-        directory = own[0]
+        directory = directoryIDs[0]
         (hasBegun, isRefused) = (lines.contains("begun"), lines.contains("refused"))
         for line in lines.dropFirst(2) where line != "begun" && line != "refused" {
-            guard let pair = Self.pair(line, "founder"), pair.count == 2 else {
+            guard let pair = Self.hexFields(line, "founder"), pair.count == 2 else {
                 throw ConfigurationError("\(path) is malformed")
             }
             founders[PeerID(pair[0])] = pair[1]
@@ -39,37 +39,38 @@ package struct FoundingMark: Hashable, Sendable {
     }
 
     /// Returns the existing mark, or creates one and syncs it to disk.
-    static func ensure(_ folder: String) throws -> FoundingMark {
-        if let found = try FoundingMark(folder) { return found }
+    static func readOrCreate(_ folder: String) throws -> FoundingMark {
+        if let existing = try FoundingMark(folder) { return existing }
         let mark = FoundingMark()
         try mark.write(folder)
         return mark
     }
 
     /// Records the founders on disk. Must be called before this member votes.
-    mutating func begin(with founders: Founders, in folder: String) throws {
+    mutating func recordStart(with founders: Founders, in folder: String) throws {
         (hasBegun, isRefused) = (true, false)
         self.founders = founders
         try write(folder)
     }
 
-    mutating func refuse(in folder: String) throws {
+    /// Records on disk that the other members have refused this member.
+    mutating func recordRefusal(in folder: String) throws {
         isRefused = true
         try write(folder)
     }
 
     private func write(_ folder: String) throws {
-        var text = "\(Self.heading)\ndirectory \(String(directory, radix: 16))\n"
+        var text = "\(Self.header)\ndirectory \(String(directory, radix: 16))\n"
         if hasBegun { text += "begun\n" }
         if isRefused { text += "refused\n" }
-        for (peer, number) in founders.sorted(by: { $0.key < $1.key }) {
-            text += "founder \(String(peer.rawValue, radix: 16)) \(String(number, radix: 16))\n"
+        for (peer, directoryID) in founders.sorted(by: { $0.key < $1.key }) {
+            text += "founder \(String(peer.rawValue, radix: 16)) \(String(directoryID, radix: 16))\n"
         }
         try PrivateFile.write(text, to: "\(folder)/\(Self.fileName)")
     }
 
     /// Parses a line that consists of `name` and hexadecimal numbers; nil for any other line.
-    private static func pair(_ line: Substring, _ name: String) -> [UInt64]? {
+    private static func hexFields(_ line: Substring, _ name: String) -> [UInt64]? {
         let words = line.split(separator: " ")
         guard words.first.map(String.init) == name else { return nil }
         let numbers = words.dropFirst().compactMap { UInt64($0, radix: 16) }

@@ -10,77 +10,78 @@ package struct HistoryPiece: Sendable {
     package var deliveries: [WatchDelivery]
 }
 
-/// The cached history. Each entry, a `Pass`, holds the consecutive revisions of one read from disk.
-package struct HistoryPasses: Sendable {
+/// The cached history. Each entry, a `Batch`, holds the consecutive revisions of one read from disk.
+package struct HistoryCache: Sendable {
     package static let bytesMax = 32 << 20
     /// The maximum number of ranges whose deliveries are cached with a piece.
     package static let rangesMax = 8
 
-    private struct Pass {
-        /// The revision before the first one. The pass has the following revisions without a gap.
+    private struct Batch {
+        /// The revision before the first one. The batch has the following revisions without a gap.
         var after: Revision
         var items: [RevisionEvents]
         var bytes: Int
         /// The deliveries already computed for each key range, so that watches of the same range share the same arrays.
-        var told: [(range: KeyRange, piece: HistoryPiece)] = []
+        var piecesByRange: [(range: KeyRange, piece: HistoryPiece)] = []
         var last: Revision { Revision(after.rawValue &+ Int64(items.count)) }
 
-        /// Caches the deliveries for a key range, unless this pass would then exceed `bytesMax`.
-        mutating func remember(_ range: KeyRange, _ piece: HistoryPiece) {
-            if told.count >= HistoryPasses.rangesMax { bytes -= told.removeFirst().piece.ownBytes }
-            guard bytes + piece.ownBytes <= HistoryPasses.bytesMax else { return }
-            told.append((range, piece))
-            bytes += piece.ownBytes
+        /// Caches the deliveries for a key range, unless this batch would then exceed `bytesMax`.
+        mutating func cache(_ range: KeyRange, _ piece: HistoryPiece) {
+            if piecesByRange.count >= HistoryCache.rangesMax { bytes -= piecesByRange.removeFirst().piece.overheadBytes }
+            guard bytes + piece.overheadBytes <= HistoryCache.bytesMax else { return }
+            piecesByRange.append((range, piece))
+            bytes += piece.overheadBytes
         }
     }
-    /// The passes, ordered by last use with the latest at the end.
-    private var passes: [Pass] = []
+    /// The batches, ordered by last use with the latest at the end.
+    private var batches: [Batch] = []
     package private(set) var bytes = 0
 
     package init() {}
 
-    package var isEmpty: Bool { passes.isEmpty }
+    package var isEmpty: Bool { batches.isEmpty }
 
+    /// Caches consecutive revisions that begin right after `after`, unless they are too large or already cached.
     package mutating func add(_ items: [RevisionEvents], after: Revision) {
         guard let first = items.first, first.revision == after.next else { return }
         let size = items.reduce(0) { $0 + $1.bytes }
-        guard size <= Self.bytesMax, !passes.contains(where: { $0.after == after && $0.items.count >= items.count })
+        guard size <= Self.bytesMax, !batches.contains(where: { $0.after == after && $0.items.count >= items.count })
         else { return }
-        passes.append(Pass(after: after, items: items, bytes: size))
+        batches.append(Batch(after: after, items: items, bytes: size))
         bytes += size
-        letGo()
+        evictExcess()
     }
 
-    /// Evicts the least recently used passes until the cache is within `bytesMax`.
-    private mutating func letGo() {
-        while bytes > Self.bytesMax, !passes.isEmpty { bytes -= passes.removeFirst().bytes }
+    /// Evicts the least recently used batches until the cache is within `bytesMax`.
+    private mutating func evictExcess() {
+        while bytes > Self.bytesMax, !batches.isEmpty { bytes -= batches.removeFirst().bytes }
     }
 
-    /// Returns the cached deliveries for `range` from the revision after `after` to the end of one pass. Returns nil if
-    /// the cache lacks that revision, so that the caller must read from disk.
+    /// Returns the cached deliveries for `range` from the revision after `after` to the end of one batch. Returns nil
+    /// if the cache lacks that revision, so that the caller must read from disk.
     package mutating func next(_ range: KeyRange, after: Revision) -> HistoryPiece? {
-        guard let found = passes.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
-        var pass = passes.remove(at: found)
-        bytes -= pass.bytes
+        guard let index = batches.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
+        var batch = batches.remove(at: index)
+        bytes -= batch.bytes
         defer {
-            passes.append(pass)
-            bytes += pass.bytes
-            letGo()
+            batches.append(batch)
+            bytes += batch.bytes
+            evictExcess()
         }
-        let isWhole = pass.after == after
-        if isWhole, let known = pass.told.first(where: { $0.range == range }) { return known.piece }
-        let rest = pass.items[Int(after.rawValue &- pass.after.rawValue)...]
+        let startsAtBatchStart = batch.after == after
+        if startsAtBatchStart, let cached = batch.piecesByRange.first(where: { $0.range == range }) { return cached.piece }
+        let rest = batch.items[Int(after.rawValue &- batch.after.rawValue)...]
         guard let piece = HistoryPiece(rest, range) else { return nil }
-        if isWhole { pass.remember(range, piece) }
+        if startsAtBatchStart { batch.cache(range, piece) }
         return piece
     }
 
-    package mutating func removeAll() { self = HistoryPasses() }
+    package mutating func removeAll() { self = HistoryCache() }
 }
 
 extension HistoryPiece {
-    /// The size of the piece in bytes. The events' keys and values do not count, because the pass already holds them.
-    fileprivate var ownBytes: Int {
+    /// The size of the piece in bytes. The events' keys and values do not count, because the batch already holds them.
+    fileprivate var overheadBytes: Int {
         deliveries.reduce(64) { sum, delivery in
             guard case .events(_, let events) = delivery else { return sum }
             return sum + MemoryLayout<WatchDelivery>.stride + events.count * MemoryLayout<KVEvent>.stride

@@ -1,6 +1,6 @@
 // Limits concurrent reads of history from disk, because each one decodes whole revisions and takes the state writer's
 // lock. Reads of past revisions queue up to a limit and are then refused. Watches that replay history run one at a
-// time, and share their reads through `HistoryPasses`.
+// time, and share their reads through `HistoryCache`.
 import NIOCore
 import Synchronization
 
@@ -11,38 +11,38 @@ package final class HistoryReads: Sendable {
     static let replaysMax = 10_000
 
     private struct State {
-        var views = 0
+        var viewCount = 0
         var isReplayReading = false
         var waiting = CircularBuffer<UnsafeContinuation<Void, Never>>()
-        var done = 0
+        var readCount = 0
     }
     private let state = Mutex(State())
 
     /// Reads of the state database since the start.
-    package var total: Int { state.withLock { $0.done } }
+    package var total: Int { state.withLock { $0.readCount } }
 
-    func count() { state.withLock { $0.done += 1 } }
+    func countRead() { state.withLock { $0.readCount += 1 } }
 
     /// Takes a slot for building a view. Returns false if too many views are being built.
     func beginView() -> Bool {
         state.withLock { state in
-            guard state.views < Self.viewsMax else { return false }
-            state.views += 1
+            guard state.viewCount < Self.viewsMax else { return false }
+            state.viewCount += 1
             return true
         }
     }
 
-    func endView() { state.withLock { $0.views -= 1 } }
+    func endView() { state.withLock { $0.viewCount -= 1 } }
 
     /// Waits until no other replay is reading. Replays proceed in order of arrival.
     func beginReplay() async {
         await withUnsafeContinuation { (waiting: UnsafeContinuation<Void, Never>) in
-            let isNow = state.withLock { state in
+            let mayStartNow = state.withLock { state in
                 if state.isReplayReading { state.waiting.append(waiting) }
                 defer { state.isReplayReading = true }
                 return !state.isReplayReading
             }
-            if isNow { waiting.resume() }
+            if mayStartNow { waiting.resume() }
         }
     }
 

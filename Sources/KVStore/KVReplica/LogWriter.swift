@@ -20,14 +20,15 @@ package final class LogWriter: Sendable {
     }
     private let log: LogStore
     private let state: Mutex<StateStore?>
-    private let thread = WorkerThread("log", niceness: WorkerThread.urgent)
+    private let thread = WorkerThread("log", niceness: WorkerThread.urgentNiceness)
     private let syncs: DurationHistogram
     private let queue = Mutex(Queue())
     private let saved: @Sendable (SaveID, _ count: Int, _ seconds: Double) -> Void
     private let failed: @Sendable (DiskError) -> Void
     private let isAbandoned = Atomic<Bool>(false)
 
-    /// `state` is nil while the database is being read; `use` provides it later.
+    /// `state` is nil while the database is being read; `use` provides it later. After each batch, `saved` gets the ID
+    /// of its last save, the number of saves and the seconds they took. Both callbacks run on the log's thread.
     package init(
         log: LogStore, state: StateStore?, syncs: DurationHistogram,
         saved: @escaping @Sendable (SaveID, Int, Double) -> Void,
@@ -43,7 +44,7 @@ package final class LogWriter: Sendable {
     /// Provides the state database, into which snapshots from the leader are installed.
     func use(_ store: StateStore) { state.withLock { $0 = store } }
 
-    private func database() throws(DiskError) -> StateStore {
+    private func requireStateStore() throws(DiskError) -> StateStore {
         guard let store = state.withLock({ $0 }) else { throw .failed("state.sqlite is not open") }
         return store
     }
@@ -55,18 +56,18 @@ package final class LogWriter: Sendable {
     package func distrustState() { add(.distrust) }
 
     private func add(_ step: Step) {
-        let isFirst = queue.withLock { queue in
+        let needsScheduling = queue.withLock { queue in
             queue.steps.append(step)
             defer { queue.isScheduled = true }
             return !queue.isScheduled
         }
-        if isFirst { thread.submit { [self] in drain() } }
+        if needsScheduling { thread.submit { [self] in drain() } }
     }
 
     private func distrust() throws(DiskError) {
         while true {
-            do throws(DiskError) { return try database().distrust() } catch {
-                guard case .full = error, waitForRoom() else { throw error }
+            do throws(DiskError) { return try requireStateStore().distrust() } catch {
+                guard case .full = error, waitForDiskSpace() else { throw error }
             }
         }
     }
@@ -74,7 +75,7 @@ package final class LogWriter: Sendable {
     func compact(to index: LogIndex) {
         thread.submit { [self] in
             guard !isAbandoned.load(ordering: .relaxed) else { return }
-            guarded { () throws(DiskError) in try unlessFull { () throws(DiskError) in try log.compact(to: index) } }
+            reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) } }
         }
     }
 
@@ -82,30 +83,30 @@ package final class LogWriter: Sendable {
     /// A full or hanging disk gets only a few seconds; dropping its saves is safe, because they were not acknowledged.
     package func end(isAbandoned: Bool) -> Bool {
         self.isAbandoned.store(isAbandoned, ordering: .relaxed)
-        if thread.end(within: ReplicaLoop.endSeconds) { return true }
+        if thread.end(within: ReplicaLoop.shutdownSeconds) { return true }
         self.isAbandoned.store(true, ordering: .relaxed)
         return thread.end(within: 1)
     }
 
     private func drain() {
-        while let batch = take() {
+        while let batch = takeSteps() {
             guard !isAbandoned.load(ordering: .relaxed) else { return }
-            let began = Clock.milliseconds()
-            var done: (last: SaveID, count: Int)?
-            guard guarded({ () throws(DiskError) in done = try perform(batch) }) else { return }
-            if let done { saved(done.last, done.count, Double(Clock.milliseconds() - began) / 1000) }
+            let startTime = Clock.milliseconds()
+            var progress: (last: SaveID, count: Int)?
+            guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else { return }
+            if let progress { saved(progress.last, progress.count, Double(Clock.milliseconds() - startTime) / 1000) }
         }
-        guarded { () throws(DiskError) in try unlessFull { () throws(DiskError) in try log.prepare() } }
+        reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.prepare() } }
     }
 
     /// Runs `body` and ignores a disk-full error. Use it only for work that can be repeated later.
-    private func unlessFull(_ body: () throws(DiskError) -> Void) throws(DiskError) {
+    private func ignoringFullDisk(_ body: () throws(DiskError) -> Void) throws(DiskError) {
         do throws(DiskError) { try body() } catch {
             guard case .full = error else { throw error }
         }
     }
 
-    private func take() -> [Step]? {
+    private func takeSteps() -> [Step]? {
         queue.withLock { queue in
             defer { queue.steps = [] }
             queue.isScheduled = !queue.steps.isEmpty
@@ -116,23 +117,23 @@ package final class LogWriter: Sendable {
     /// Carries out the steps in order. Returns the ID of the last save and the number of saves; nil if there was no
     /// save.
     private func perform(_ batch: [Step]) throws(DiskError) -> (last: SaveID, count: Int)? {
-        var plain: [Save] = []
-        var done: (last: SaveID, count: Int)?
+        var pendingSaves: [Save] = []
+        var progress: (last: SaveID, count: Int)?
         for step in batch {
-            guard case .save(let one) = step else {
+            guard case .save(let save) = step else {
                 try distrust()
                 continue
             }
-            done = (one.raft.id, (done?.count ?? 0) + 1)
-            if let machine = one.state, let snapshot = one.raft.snapshot {
-                try saveRetrying(plain)
-                plain = []
-                try database().install(machine, snapshot.configuration) { waitForRoom() }
+            progress = (save.raft.id, (progress?.count ?? 0) + 1)
+            if let machine = save.state, let snapshot = save.raft.snapshot {
+                try saveRetrying(pendingSaves)
+                pendingSaves = []
+                try requireStateStore().install(machine, snapshot.configuration) { waitForDiskSpace() }
             }
-            plain.append(one.raft)
+            pendingSaves.append(save.raft)
         }
-        try saveRetrying(plain)
-        return done
+        try saveRetrying(pendingSaves)
+        return progress
     }
 
     /// Writes the saves to the log, and retries while the disk is full. Retrying is safe, because a failed write is
@@ -141,24 +142,25 @@ package final class LogWriter: Sendable {
         guard !saves.isEmpty else { return }
         while true {
             do throws(DiskError) {
-                let began = Clock.seconds()
+                let startTime = Clock.seconds()
                 try log.save(saves)
-                return syncs.observe(Clock.seconds() - began)
+                return syncs.observe(Clock.seconds() - startTime)
             } catch {
-                guard case .full = error, waitForRoom() else { throw error }
+                guard case .full = error, waitForDiskSpace() else { throw error }
             }
         }
     }
 
     /// Pauses before a write to a full disk is retried. Returns false if the writer was abandoned.
-    private func waitForRoom() -> Bool {
+    private func waitForDiskSpace() -> Bool {
         guard !isAbandoned.load(ordering: .relaxed) else { return false }
-        usleep(200_000)
+        usleep(200_000)  // 200 ms
         return true
     }
 
+    /// Runs `body` and passes its error to `failed`. Returns whether it succeeded.
     @discardableResult
-    private func guarded(_ body: () throws(DiskError) -> Void) -> Bool {
+    private func reportingFailure(_ body: () throws(DiskError) -> Void) -> Bool {
         do throws(DiskError) {
             try body()
             return true
@@ -171,7 +173,7 @@ package final class LogWriter: Sendable {
 }
 
 extension Clock {
-    /// Monotonic milliseconds, including time in suspend: lease-read promises expire during that time too.
+    /// Monotonic milliseconds, including time in suspend: a read lease expires during that time too.
     static func milliseconds() -> Int64 { sinceBoot() / 1_000_000 }
     static func seconds() -> Double { Double(steady()) / 1e9 }
     /// The wall clock: for display, never to decide anything.

@@ -8,7 +8,7 @@ extension [Member] {
     /// The members whose peer address accepts connections.
     package func answering(withinSeconds seconds: Int64) async throws -> [Member] {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        var found: [Member] = []
+        var reachable: [Member] = []
         await withTaskGroup(of: Member?.self) { tasks in
             for member in self {
                 tasks.addTask {
@@ -20,9 +20,9 @@ extension [Member] {
                     } catch { return nil }
                 }
             }
-            for await member in tasks { if let member { found.append(member) } }
+            for await member in tasks { if let member { reachable.append(member) } }
         }
         try await group.shutdownGracefully()
-        return found.sorted { $0.name < $1.name }
+        return reachable.sorted { $0.name < $1.name }
     }
 }

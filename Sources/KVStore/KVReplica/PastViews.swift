@@ -3,37 +3,37 @@
 // is cleared when a snapshot replaces the state.
 import KVCore
 
-package struct PastViews: Sendable {
+package struct PastViewCache: Sendable {
     static let viewsMax = 4
     /// A view that was not used for this time is dropped.
     static let idleMilliseconds: Int64 = 60_000
 
-    private struct Row: Sendable {
+    private struct CachedView: Sendable {
         var view: KVView
         var revision: Revision
-        var used: Int64
+        var lastUsed: Int64
     }
-    private var rows: [Row] = []
+    private var entries: [CachedView] = []
 
     package init() {}
 
-    package var isEmpty: Bool { rows.isEmpty }
+    package var isEmpty: Bool { entries.isEmpty }
 
     package mutating func find(_ revision: Revision, now: Int64) -> KVView? {
-        guard let place = rows.firstIndex(where: { $0.revision == revision }) else { return nil }
-        rows[place].used = now
-        return rows[place].view
+        guard let index = entries.firstIndex(where: { $0.revision == revision }) else { return nil }
+        entries[index].lastUsed = now
+        return entries[index].view
     }
 
     package mutating func add(_ revision: Revision, _ view: KVView, now: Int64) {
-        rows.insert(Row(view: view, revision: revision, used: now), at: 0)
-        if rows.count > Self.viewsMax { rows.removeLast() }
+        entries.insert(CachedView(view: view, revision: revision, lastUsed: now), at: 0)
+        if entries.count > Self.viewsMax { entries.removeLast() }
     }
 
     /// Drops the views that are compacted or have been idle for too long.
-    package mutating func letGo(now: Int64, compacted: Revision) {
-        rows.removeAll { $0.revision < compacted || now - $0.used > Self.idleMilliseconds }
+    package mutating func evictStale(now: Int64, compacted: Revision) {
+        entries.removeAll { $0.revision < compacted || now - $0.lastUsed > Self.idleMilliseconds }
     }
 
-    package mutating func removeAll() { rows = [] }
+    package mutating func removeAll() { entries = [] }
 }

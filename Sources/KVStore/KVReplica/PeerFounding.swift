@@ -15,7 +15,7 @@ struct PeerFounding: Hashable {
         self.question = question
     }
 
-    static func isQuestion(_ bytes: [UInt8]) -> Bool { PeerLookup.begins(bytes, with: magic) }
+    static func isRequest(_ bytes: [UInt8]) -> Bool { PeerLookup.frameStarts(bytes, with: magic) }
 
     init(question bytes: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(bytes)
@@ -90,13 +90,13 @@ extension PeerFounding {
             bytes = try await PeerLookup.ask(
                 encode(), host: host, port: port, tls: tls, group: group, seconds: seconds)
         } catch PeerProtocolError.refusedToAnswer {
-            return try await askAsBefore(host: host, port: port, tls: tls, group: group, seconds: seconds)
+            return try await askLegacyPeer(host: host, port: port, tls: tls, group: group, seconds: seconds)
         }
         switch try PeerFoundingAnswer(decoding: bytes) {
-        case .answer(.cannotTell): throw PeerProtocolError.notForUs("it cannot tell now")
+        case .answer(.cannotTell): throw PeerProtocolError.rejected("the member cannot answer yet")
         case .answer(let answer): return answer
         case .otherCluster(let cluster):
-            throw PeerProtocolError.notForUs(
+            throw PeerProtocolError.rejected(
                 "it has data of another cluster (\(String(cluster, radix: 16))): remove this member there and add it "
                     + "anew, or correct --initial-cluster")
         }
@@ -105,14 +105,14 @@ extension PeerFounding {
     /// Falls back to `PeerInquiry` for a peer that closed the connection on `PeerFounding`. First checks that the peer
     /// really is an older version, because a current peer may merely have exited before responding. A current peer's
     /// answer to `PeerInquiry` must not be used: that answer would not reveal that the peer has data.
-    private func askAsBefore(
+    private func askLegacyPeer(
         host: String, port: Int, tls: PeerTLS?, group: any EventLoopGroup, seconds: Int64
     ) async throws -> FoundingAnswer {
         func hasTakenPart(_ member: PeerID) async throws -> Bool {
             try await PeerInquiry(cluster: cluster, member: member).ask(
                 host: host, port: port, tls: tls, group: group, seconds: seconds)
         }
-        if try await hasTakenPart(PeerInquiry.knowsFounding) { throw PeerProtocolError.refusedToAnswer }
+        if try await hasTakenPart(PeerInquiry.versionProbeID) { throw PeerProtocolError.refusedToAnswer }
         if try await hasTakenPart(question.member) { return .tookPart }
         return question.joins ? .isUnknown : .nothing(directory: 0)
     }

@@ -7,6 +7,8 @@ import Raft
 
 /// Limits of the peer protocol.
 enum PeerProtocol {
+    /// The size of the length that precedes each frame.
+    static let lengthBytes = 4
     static let version: UInt64 = 1
     static let frameBytesMax = 64 << 20
     /// Size limit of the first frame, which arrives before the peer is identified.
@@ -47,7 +49,8 @@ package struct PeerHello: Hashable {
 /// Why this side closes a connection.
 enum PeerProtocolError: Error, CustomStringConvertible {
     case frameTooLarge(Int)
-    case notForUs(String)
+    /// The request or the response is not acceptable, for the given reason.
+    case rejected(String)
     case malformed
     /// The other side closed the connection instead of answering.
     case refusedToAnswer
@@ -55,7 +58,7 @@ enum PeerProtocolError: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .frameTooLarge(let bytes): "a frame of \(bytes) bytes"
-        case .notForUs(let why): why
+        case .rejected(let reason): reason
         case .malformed: "a malformed message"
         case .refusedToAnswer: "it refused to answer"
         }
@@ -86,17 +89,17 @@ final class FrameReader: ChannelInboundHandler {
         guard failure == nil else { return }
         var buffer = unwrapInboundIn(data)
         if pending.readableBytes == 0 { pending = buffer } else { pending.writeBuffer(&buffer) }
-        do { try cut() } catch {
+        do { try deliverCompleteFrames() } catch {
             failure = error
             context.close(promise: nil)
         }
     }
 
-    private func cut() throws {
+    private func deliverCompleteFrames() throws {
         while let length = pending.getInteger(at: pending.readerIndex, as: UInt32.self) {
             guard Int(length) <= frameBytesMax else { throw PeerProtocolError.frameTooLarge(Int(length)) }
-            guard pending.readableBytes >= 4 + Int(length) else { break }
-            pending.moveReaderIndex(forwardBy: 4)
+            guard pending.readableBytes >= PeerProtocol.lengthBytes + Int(length) else { break }
+            pending.moveReaderIndex(forwardBy: PeerProtocol.lengthBytes)
             guard let bytes = pending.readBytes(length: Int(length)) else { break }
             try onFrame(bytes)
         }

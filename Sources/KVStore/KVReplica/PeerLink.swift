@@ -13,6 +13,7 @@ import System
 
 /// Confined to the event loop; unchecked because NIO's closures are `Sendable`.
 final class PeerLink: @unchecked Sendable {
+    static let backoffMillisecondsMin: Int64 = 10
     static let backoffMillisecondsMax: Int64 = 500
     /// A connection that ends within this time counts as refused by the peer.
     static let shortLifeMilliseconds: Int64 = 100
@@ -20,80 +21,80 @@ final class PeerLink: @unchecked Sendable {
     private let configuration: ReplicaConfiguration
     private let eventLoop: any EventLoop
     private let tls: ClientTLS?
-    private let tally: PeerTally
+    private let metrics: PeerMetrics
     private let events: PeerTransportEvents
     private var channel: (any Channel)?
     private var isDialling = false
     private var isClosed = false
     /// Whether messages were written since the last flush.
-    private var isDirty = false
+    private var needsFlush = false
     /// Whether the peer was connected earlier and has not been reported as gone since.
     private var wasConnected = false
-    private var backoffMilliseconds: Int64 = 10
+    private var backoffMilliseconds = PeerLink.backoffMillisecondsMin
     private var connectedAt: Int64 = 0
     /// The last logged reason for having no connection.
-    private var told: String?
+    private var lastLoggedReason: String?
 
     init(
         _ member: Member, _ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ tls: ClientTLS?,
-        _ tally: PeerTally, _ events: PeerTransportEvents
+        _ metrics: PeerMetrics, _ events: PeerTransportEvents
     ) {
         self.member = member
         self.configuration = configuration
         self.eventLoop = eventLoop
         self.tls = tls
-        self.tally = tally
+        self.metrics = metrics
         self.events = events
     }
 
     /// Whether this link can stay in use for `other`. Only the address matters: reconnecting after other changes of the
     /// member would lose the messages in flight.
-    func leads(to other: Member) -> Bool { other.host == member.host && other.port == member.port }
+    func hasSameAddress(as other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
     func dial() {
         guard !isClosed, !isDialling, channel == nil else { return }
         isDialling = true
-        let marks = ChannelOptions.Types.WriteBufferWaterMark(low: 1 << 20, high: PeerProtocol.queueBytesMax)
+        let waterMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 1 << 20, high: PeerProtocol.queueBytesMax)
         ClientBootstrap(group: eventLoop)
             .connectTimeout(.seconds(1))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 5000)
-            .channelOption(.writeBufferWaterMark, value: marks)
+            .channelOption(.writeBufferWaterMark, value: waterMarks)
             .channelInitializer { [self] channel in channel.eventLoop.makeCompletedFuture { try setUp(channel) } }
             .connect(host: member.host, port: member.port)
-            .whenComplete { [self] result in dialled(result) }
+            .whenComplete { [self] result in handleDialResult(result) }
     }
 
     private func setUp(_ channel: any Channel) throws {
         let reader = FrameReader(
-            onFrame: { [self] bytes in try heard(bytes) }, onBatchEnd: {}, onEnd: { [self] error in ended(error) })
+            onFrame: { [self] bytes in try handleSupersededNotice(bytes) }, onBatchEnd: {}, onEnd: { [self] error in handleDisconnect(error) })
         reader.frameBytesMax = PeerProtocol.helloBytesMax
         if let tls { try channel.pipeline.syncOperations.addHandler(tls.makeHandler(host: member.host)) }
         try channel.pipeline.syncOperations.addHandler(reader)
     }
 
     /// Handles the only message that a peer sends back on this connection: this cluster was replaced by a recovery.
-    private func heard(_ bytes: [UInt8]) throws {
+    private func handleSupersededNotice(_ bytes: [UInt8]) throws {
         let notice = try SupersededNotice(decoding: bytes)
         guard notice.old == configuration.clusterID, !isClosed else { throw PeerProtocolError.malformed }
         events.superseded(member.id, notice.new)
     }
 
-    private func dialled(_ result: Result<any Channel, any Error>) {
+    private func handleDialResult(_ result: Result<any Channel, any Error>) {
         isDialling = false
         switch result {
         case .success(let channel):
             if isClosed { return channel.close(promise: nil) }
             guard channel.isActive else { return dialLater() }
             self.channel = channel
-            tally.isConnected.store(true, ordering: .relaxed)
+            metrics.isConnected.store(true, ordering: .relaxed)
             wasConnected = true
             connectedAt = Clock.milliseconds()
-            put(PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id).encode(), channel)
+            writeFrame(PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id).encode(), channel)
             channel.flush()
             events.connected(member.id)
         case .failure(let error):
-            if wasConnected, PeerLink.isRefusal(error) {
+            if wasConnected, PeerLink.isConnectionRefused(error) {
                 wasConnected = false
                 events.connectionLost(member.id)
             }
@@ -102,42 +103,42 @@ final class PeerLink: @unchecked Sendable {
     }
 
     private func dialLater() {
-        let wait = backoffMilliseconds
-        backoffMilliseconds = min(wait * 2, Self.backoffMillisecondsMax)
-        eventLoop.scheduleTask(in: .milliseconds(wait)) { [self] in dial() }
+        let delay = backoffMilliseconds
+        backoffMilliseconds = min(delay * 2, Self.backoffMillisecondsMax)
+        eventLoop.scheduleTask(in: .milliseconds(delay)) { [self] in dial() }
     }
 
     /// Redials after the peer has closed the connection; the result shows whether the peer's process still runs. A
     /// short-lived connection counts as a refusal, and is redialled only after the back-off.
-    private func ended(_ error: (any Error)?) {
+    private func handleDisconnect(_ error: (any Error)?) {
         guard let old = channel, !old.isActive else { return }
         channel = nil
-        tally.isConnected.store(false, ordering: .relaxed)
+        metrics.isConnected.store(false, ordering: .relaxed)
         events.dropped(member.id)
-        let isShort = Clock.milliseconds() - connectedAt <= Self.shortLifeMilliseconds
-        if isShort || PeerLink.isRefusedByTLS(error) {
-            tell(error.map { "\($0)" } ?? "it ended the connection at once")
+        let wasShortLived = Clock.milliseconds() - connectedAt <= Self.shortLifeMilliseconds
+        if wasShortLived || PeerLink.isRefusedByTLS(error) {
+            logDisconnection(error.map { "\($0)" } ?? "the member closed the connection immediately")
         } else {
-            told = nil
+            lastLoggedReason = nil
         }
-        guard !isShort else { return dialLater() }
-        backoffMilliseconds = 10
+        guard !wasShortLived else { return dialLater() }
+        backoffMilliseconds = Self.backoffMillisecondsMin
         dial()
     }
 
     /// True for a refusal by TLS, as opposed to a dead process.
     static func isRefusedByTLS(_ error: (any Error)?) -> Bool {
         switch error {
-        case let failed as NIOSSLError: failed != .uncleanShutdown
+        case let typedError as NIOSSLError: typedError != .uncleanShutdown
         case is BoringSSLError: true
         default: false
         }
     }
 
     /// Logs each reason once, since a link dials repeatedly.
-    private func tell(_ reason: String) {
-        guard reason != told, !isClosed else { return }
-        told = reason
+    private func logDisconnection(_ reason: String) {
+        guard reason != lastLoggedReason, !isClosed else { return }
+        lastLoggedReason = reason
         configuration.logger.notice(
             "no connection with a member",
             metadata: [
@@ -147,50 +148,50 @@ final class PeerLink: @unchecked Sendable {
             ])
     }
 
-    static func isRefusal(_ error: any Error) -> Bool {
-        if let failed = error as? NIOConnectionError {
-            return !failed.connectionErrors.isEmpty && failed.connectionErrors.allSatisfy { isRefusal($0.error) }
+    static func isConnectionRefused(_ error: any Error) -> Bool {
+        if let typedError = error as? NIOConnectionError {
+            return !typedError.connectionErrors.isEmpty && typedError.connectionErrors.allSatisfy { isConnectionRefused($0.error) }
         }
-        guard let failed = error as? IOError else { return false }
-        return failed.errnoCode == ECONNREFUSED || failed.errnoCode == ECONNRESET
+        guard let typedError = error as? IOError else { return false }
+        return typedError.errnoCode == ECONNREFUSED || typedError.errnoCode == ECONNRESET
     }
 
     /// Queues a message. Returns false if it was dropped.
     func write(_ message: PeerMessage) -> Bool {
         guard let channel, channel.isWritable else {
-            tally.sentFailures.wrappingAdd(1, ordering: .relaxed)
+            metrics.sentFailures.wrappingAdd(1, ordering: .relaxed)
             return false
         }
-        put(message.encode(), channel)
-        isDirty = true
+        writeFrame(message.encode(), channel)
+        needsFlush = true
         return true
     }
 
-    private func put(_ bytes: [UInt8], _ channel: any Channel) {
-        var buffer = channel.allocator.buffer(capacity: bytes.count + 4)
+    private func writeFrame(_ bytes: [UInt8], _ channel: any Channel) {
+        var buffer = channel.allocator.buffer(capacity: bytes.count + PeerProtocol.lengthBytes)
         buffer.writeInteger(UInt32(truncatingIfNeeded: bytes.count))
         buffer.writeBytes(bytes)
-        tally.sentBytes.wrappingAdd(UInt64(buffer.readableBytes), ordering: .relaxed)
+        metrics.sentBytes.wrappingAdd(UInt64(buffer.readableBytes), ordering: .relaxed)
         channel.write(buffer, promise: nil)
     }
 
     /// Reads the connection's round trip time from the kernel.
-    func measure() {
+    func sampleRoundTripTime() {
         guard let provider = channel as? any SocketOptionProvider else { return }
-        provider.getTCPInfo().whenSuccess { [tally] facts in
-            tally.roundTrips.observe(Double(facts.tcpi_rtt) / 1e6)
+        provider.getTCPInfo().whenSuccess { [metrics] info in
+            metrics.roundTrips.observe(Double(info.tcpi_rtt) / 1e6)
         }
     }
 
     func flush() {
-        guard isDirty else { return }
-        isDirty = false
+        guard needsFlush else { return }
+        needsFlush = false
         channel?.flush()
     }
 
     func close() {
         isClosed = true
-        tally.isConnected.store(false, ordering: .relaxed)
+        metrics.isConnected.store(false, ordering: .relaxed)
         channel?.close(promise: nil)
         channel = nil
     }

@@ -16,7 +16,7 @@ package struct PeerLookup: Hashable {
 
     package init(cluster: UInt64) { self.cluster = cluster }
 
-    static func isQuestion(_ bytes: [UInt8]) -> Bool { begins(bytes, with: magic) }
+    static func isRequest(_ bytes: [UInt8]) -> Bool { frameStarts(bytes, with: magic) }
 
     package init(question bytes: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(bytes)
@@ -32,7 +32,7 @@ package struct PeerLookup: Hashable {
     }
 
     /// Whether a connection's first frame begins with this magic number, which identifies the type of request.
-    static func begins(_ bytes: [UInt8], with magic: UInt64) -> Bool {
+    static func frameStarts(_ bytes: [UInt8], with magic: UInt64) -> Bool {
         var reader = ByteReader(bytes)
         do throws(DecodeError) { return try reader.fixed() == magic } catch { return false }
     }
@@ -80,7 +80,7 @@ package struct PeerDirectory: Hashable, Sendable {
 package struct PeerInquiry: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1002
     /// A sentinel ID that probes the peer's version. Peers that support `PeerFounding` answer `true` for it.
-    static let knowsFounding = PeerID(.max)
+    static let versionProbeID = PeerID(.max)
     var cluster: UInt64
     var member: PeerID
 
@@ -89,7 +89,7 @@ package struct PeerInquiry: Hashable {
         self.member = member
     }
 
-    static func isQuestion(_ bytes: [UInt8]) -> Bool { PeerLookup.begins(bytes, with: magic) }
+    static func isRequest(_ bytes: [UInt8]) -> Bool { PeerLookup.frameStarts(bytes, with: magic) }
 
     package init(question bytes: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(bytes)
@@ -135,7 +135,7 @@ extension PeerDirectory {
                 decoding: try await PeerLookup.ask(
                     question, host: host, port: port, tls: tls, group: group, seconds: seconds))
         } catch PeerProtocolError.refusedToAnswer {
-            throw PeerProtocolError.notForUs(
+            throw PeerProtocolError.rejected(
                 "it refused to answer: its cluster was probably founded with another --initial-cluster-token")
         }
     }
@@ -148,15 +148,15 @@ extension PeerLookup {
     ) async throws -> [UInt8] {
         let loop = group.next()
         let answer = loop.makePromise(of: [UInt8].self)
-        let client = try tls.map { tls in
+        let clientTLS = try tls.map { tls in
             let identity = try TLSIdentity(certificatePEM: tls.certificatePEM, keyPEM: tls.keyPEM)
             return try ClientTLS(
                 trustRootsPEM: tls.authorityPEM, identity: identity, alpn: [], rules: tls.rules)
         }
-        let late = loop.scheduleTask(in: .seconds(seconds)) { answer.fail(PeerProtocolError.notForUs("no answer")) }
+        let timeout = loop.scheduleTask(in: .seconds(seconds)) { answer.fail(PeerProtocolError.rejected("no answer")) }
         let bootstrap = ClientBootstrap(group: loop).connectTimeout(.seconds(seconds)).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                if let client { try channel.pipeline.syncOperations.addHandler(client.makeHandler(host: host)) }
+                if let clientTLS { try channel.pipeline.syncOperations.addHandler(clientTLS.makeHandler(host: host)) }
                 try channel.pipeline.syncOperations.addHandler(
                     FrameReader(
                         onFrame: { answer.succeed($0) }, onBatchEnd: {},
@@ -165,13 +165,13 @@ extension PeerLookup {
         }
         let channel: any Channel
         do { channel = try await bootstrap.connect(host: host, port: port).get() } catch {
-            late.cancel()
+            timeout.cancel()
             answer.fail(error)
             return try await answer.futureResult.get()
         }
         channel.writeAndFlush(frame(question), promise: nil)
         defer {
-            late.cancel()
+            timeout.cancel()
             channel.close(promise: nil)
         }
         return try await answer.futureResult.get()

@@ -17,7 +17,7 @@ package struct PeerReentry: Hashable {
         self.member = member
     }
 
-    static func isQuestion(_ bytes: [UInt8]) -> Bool { PeerLookup.begins(bytes, with: magic) }
+    static func isRequest(_ bytes: [UInt8]) -> Bool { PeerLookup.frameStarts(bytes, with: magic) }
 
     package init(question bytes: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(bytes)
@@ -47,15 +47,15 @@ package struct PeerReentry: Hashable {
 /// The response to `PeerReentry`.
 package enum PeerReentryAnswer: Hashable, Sendable {
     /// The requester is now a learner with this new ID. Its old ID is removed once the learner is promoted to a voter.
-    case taken(PeerID)
+    case accepted(PeerID)
     /// The reason, in words for the operator.
     case refused(String)
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter()
         switch self {
-        case .taken(let peer): writer.put(byte: 1); writer.put(fixed: peer.rawValue)
-        case .refused(let why): writer.put(byte: 2); writer.put(text: why)
+        case .accepted(let peer): writer.put(byte: 1); writer.put(fixed: peer.rawValue)
+        case .refused(let reason): writer.put(byte: 2); writer.put(text: reason)
         }
         return writer.bytes
     }
@@ -63,7 +63,7 @@ package enum PeerReentryAnswer: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(bytes)
         switch try reader.byte() {
-        case 1: self = .taken(PeerID(try reader.fixed()))
+        case 1: self = .accepted(PeerID(try reader.fixed()))
         case 2: self = .refused(try reader.text())
         default: throw DecodeError()
         }

@@ -44,21 +44,21 @@ final class PeerTransport: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let clientTLS: ClientTLS?
     private let serverTLS: ServerTLS?
-    private let figures: ReplicaFigures
+    private let metrics: ReplicaMetrics
     private let events: PeerTransportEvents
     private var links: [PeerID: PeerLink] = [:]
     private var inbound: [ObjectIdentifier: any Channel] = [:]
     private var server: (any Channel)?
-    private let places = ConnectionPlaces(PeerTransport.inboundMax)
+    private let connectionLimiter = ConnectionPlaces(PeerTransport.inboundMax)
     private var isClosed = false
 
     init(
-        _ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ figures: ReplicaFigures,
+        _ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ metrics: ReplicaMetrics,
         _ events: PeerTransportEvents
     ) throws {
         self.configuration = configuration
         self.eventLoop = eventLoop
-        self.figures = figures
+        self.metrics = metrics
         self.events = events
         guard let tls = configuration.tls else {
             (clientTLS, serverTLS) = (nil, nil)
@@ -91,16 +91,16 @@ final class PeerTransport: @unchecked Sendable {
     func update(_ members: [Member]) {
         guard !isClosed else { return }
         for member in members where member.id != configuration.id {
-            if links[member.id]?.leads(to: member) == true { continue }
+            if links[member.id]?.hasSameAddress(as: member) == true { continue }
             links[member.id]?.close()
-            let link = PeerLink(member, configuration, eventLoop, clientTLS, figures.tally(member.id), events)
+            let link = PeerLink(member, configuration, eventLoop, clientTLS, metrics.peerMetrics(member.id), events)
             links[member.id] = link
             link.dial()
         }
         for (id, link) in links where !members.contains(where: { $0.id == id }) {
             link.close()
             links.removeValue(forKey: id)
-            figures.forget(id)
+            metrics.forget(id)
         }
     }
 
@@ -109,7 +109,7 @@ final class PeerTransport: @unchecked Sendable {
     }
 
     /// Records one round trip time for each connection.
-    func measure() { for link in links.values { link.measure() } }
+    func sampleRoundTripTime() { for link in links.values { link.sampleRoundTripTime() } }
 
     func flush() { for link in links.values { link.flush() } }
 
@@ -125,7 +125,7 @@ final class PeerTransport: @unchecked Sendable {
     /// Tells a joining peer the members of this cluster, and ends the connection.
     private func answer(_ question: [UInt8], _ channel: any Channel) throws {
         guard try PeerLookup(question: question).cluster == configuration.configuredClusterID else {
-            throw PeerProtocolError.notForUs("a member of another cluster wants to join")
+            throw PeerProtocolError.rejected("a member of another cluster wants to join")
         }
         channel.writeAndFlush(PeerLookup.frame(events.directory().encode())).whenComplete { _ in
             channel.close(promise: nil)
@@ -134,13 +134,14 @@ final class PeerTransport: @unchecked Sendable {
 
     private func answer(_ inquiry: PeerInquiry, _ channel: any Channel) throws {
         guard inquiry.cluster == configuration.clusterID else {
-            throw PeerProtocolError.notForUs("a member of another cluster asks about itself")
+            throw PeerProtocolError.rejected("a member of another cluster asks about itself")
         }
         guard !configuration.raft.isWitness else {
-            throw PeerProtocolError.notForUs("a witness does not know which members took part")
+            throw PeerProtocolError.rejected("a witness does not know which members took part")
         }
-        guard let tookPart = inquiry.member == PeerInquiry.knowsFounding ? true : events.tookPart(inquiry.member) else {
-            throw PeerProtocolError.notForUs("the member list is not read yet: ask again")
+        let isVersionProbe = inquiry.member == PeerInquiry.versionProbeID
+        guard let tookPart = isVersionProbe ? true : events.tookPart(inquiry.member) else {
+            throw PeerProtocolError.rejected("the member list is not read yet: ask again")
         }
         let answer = PeerInquiry.answer(tookPart)
         channel.writeAndFlush(PeerLookup.frame(answer)).whenComplete { _ in channel.close(promise: nil) }
@@ -154,7 +155,7 @@ final class PeerTransport: @unchecked Sendable {
 
     private func answer(_ reentryRequest: PeerReentry, _ channel: any Channel) throws {
         guard reentryRequest.cluster == configuration.configuredClusterID else {
-            throw PeerProtocolError.notForUs("a member of another cluster asks for a new ID")
+            throw PeerProtocolError.rejected("a member of another cluster asks for a new ID")
         }
         events.reentry(reentryRequest) { answer in
             channel.writeAndFlush(PeerLookup.frame(answer.encode())).whenComplete { _ in channel.close(promise: nil) }
@@ -162,51 +163,51 @@ final class PeerTransport: @unchecked Sendable {
     }
 
     /// Tells a peer of the old cluster that a recovery has replaced that cluster, and closes the connection.
-    private func end(_ hello: PeerHello, _ channel: any Channel) {
+    private func sendSupersededNotice(_ hello: PeerHello, _ channel: any Channel) {
         configuration.logger.notice(
-            "a member of the cluster before the recovery is told to end", metadata: ["peer": "\(hello.from)"])
+            "asking a member of the replaced cluster to stop", metadata: ["peer": "\(hello.from)"])
         let notice = SupersededNotice(old: hello.cluster, new: configuration.clusterID)
         channel.writeAndFlush(PeerLookup.frame(notice.encode())).whenComplete { _ in channel.close(promise: nil) }
     }
 
-    private func refused(_ address: String, _ why: String) {
-        configuration.logger.info("peer connection closed", metadata: ["address": "\(address)", "error": "\(why)"])
+    private func logClosedConnection(_ address: String, _ reason: String) {
+        configuration.logger.info("peer connection closed", metadata: ["address": "\(address)", "error": "\(reason)"])
     }
 
     private func setUpInbound(_ channel: any Channel) throws {
         let address = channel.remoteAddress.map { "\($0)" } ?? "unknown"
-        guard !isClosed, places.admit(channel) else {
-            refused(address, "too many connections")
-            throw PeerProtocolError.notForUs("too many connections")
+        guard !isClosed, connectionLimiter.admit(channel) else {
+            logClosedConnection(address, "too many connections")
+            throw PeerProtocolError.rejected("too many connections")
         }
         let key = ObjectIdentifier(channel)
         inbound[key] = channel
         // A connection that does not identify itself in time is closed.
-        let late = eventLoop.scheduleTask(in: .milliseconds(configuration.helloMilliseconds)) {
+        let helloTimeout = eventLoop.scheduleTask(in: .milliseconds(configuration.helloMilliseconds)) {
             channel.close(promise: nil)
         }
         let session = InboundPeer()
         var verdict: PeerVerdict?
         if let serverTLS, let names = configuration.tls?.names {
-            let (handler, made) = serverTLS.makeHandler()
+            let (handler, handshakeVerdict) = serverTLS.makeHandler()
             try channel.pipeline.syncOperations.addHandler(handler)
-            session.admit = { try Self.admit(made, handler, serverTLS, names) }
-            verdict = made
+            session.checkCertificate = { try Self.checkCertificate(handshakeVerdict, handler, serverTLS, names) }
+            verdict = handshakeVerdict
         }
         let reader = FrameReader(
             onFrame: { [self] bytes in try received(bytes, session, channel) },
             onBatchEnd: events.batchEnded,
             onEnd: { [self] error in
-                late.cancel()
+                helloTimeout.cancel()
                 // Breaks the reference cycle between these closures and the reader.
-                session.greeted = {}
-                session.admit = {}
+                session.onHelloAccepted = {}
+                session.checkCertificate = {}
                 inbound.removeValue(forKey: key)
-                if let error { refused(address, verdict?.failure.map { "\(error): \($0)" } ?? "\(error)") }
+                if let error { logClosedConnection(address, verdict?.failure.map { "\(error): \($0)" } ?? "\(error)") }
             })
         reader.frameBytesMax = PeerProtocol.helloBytesMax
-        session.greeted = {
-            late.cancel()
+        session.onHelloAccepted = {
+            helloTimeout.cancel()
             reader.frameBytesMax = PeerProtocol.frameBytesMax
         }
         try channel.pipeline.syncOperations.addHandler(reader)
@@ -214,39 +215,40 @@ final class PeerTransport: @unchecked Sendable {
 
     /// Throws unless the peer's certificate has one of the allowed names. The TLS handshake has checked only that the
     /// peer CA signed the certificate; see `docs/decisions/0018`.
-    private static func admit(
+    private static func checkCertificate(
         _ verdict: PeerVerdict, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
     ) throws {
         guard !names.isEmpty else { return }
         tls.completeVerdict(verdict, handler)
         guard let certificate = verdict.certificate, names.admit(certificate) else {
             let name = verdict.certificate?.commonName ?? ""
-            throw PeerProtocolError.notForUs("the certificate of '\(name)' is not one of a member's")
+            throw PeerProtocolError.rejected("the certificate of '\(name)' is not one of a member's")
         }
     }
 
+    /// Handles one inbound frame. The first one is a hello or a one-off request; later ones are peer messages.
     private func received(_ bytes: [UInt8], _ session: InboundPeer, _ channel: any Channel) throws {
         if let sender = session.sender {
             // Traffic is counted only once the sender is known as a member.
-            if session.tally == nil, links[sender] != nil { session.tally = figures.tally(sender) }
-            session.tally?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
+            if session.peerMetrics == nil, links[sender] != nil { session.peerMetrics = metrics.peerMetrics(sender) }
+            session.peerMetrics?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
             return events.received(try PeerMessage(decoding: bytes), sender)
         }
-        try session.admit()
-        if PeerLookup.isQuestion(bytes) { return try answer(bytes, channel) }
-        if PeerInquiry.isQuestion(bytes) { return try answer(PeerInquiry(question: bytes), channel) }
-        if PeerFounding.isQuestion(bytes) { return answer(try PeerFounding(question: bytes), channel) }
-        if PeerReentry.isQuestion(bytes) { return try answer(PeerReentry(question: bytes), channel) }
+        try session.checkCertificate()
+        if PeerLookup.isRequest(bytes) { return try answer(bytes, channel) }
+        if PeerInquiry.isRequest(bytes) { return try answer(PeerInquiry(question: bytes), channel) }
+        if PeerFounding.isRequest(bytes) { return answer(try PeerFounding(question: bytes), channel) }
+        if PeerReentry.isRequest(bytes) { return try answer(PeerReentry(question: bytes), channel) }
         let hello = try PeerHello(decoding: bytes)
         if hello.to == configuration.id, configuration.supersedes.contains(hello.cluster) {
-            return end(hello, channel)
+            return sendSupersededNotice(hello, channel)
         }
         guard hello.cluster == configuration.clusterID, hello.to == configuration.id, hello.from != hello.to else {
-            throw PeerProtocolError.notForUs(
+            throw PeerProtocolError.rejected(
                 "peer \(hello.from) of cluster \(hello.cluster) looks for peer \(hello.to)")
         }
         session.sender = hello.from
-        session.greeted()
+        session.onHelloAccepted()
         if events.isStranger(hello.from) {
             let address = channel.remoteAddress.map { "\($0)" } ?? "unknown"
             configuration.logger.notice(
@@ -261,9 +263,9 @@ final class PeerTransport: @unchecked Sendable {
 /// The peer of an incoming connection. Confined to the event loop.
 private final class InboundPeer {
     var sender: PeerID?
-    var tally: PeerTally?
+    var peerMetrics: PeerMetrics?
     /// Called for the first frame; throws when the certificate is not a member's.
-    var admit: () throws -> Void = {}
+    var checkCertificate: () throws -> Void = {}
     /// Called once, when the hello was accepted.
-    var greeted: () -> Void = {}
+    var onHelloAccepted: () -> Void = {}
 }

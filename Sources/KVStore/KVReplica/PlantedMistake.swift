@@ -12,7 +12,7 @@
         /// The leader serves reads without waiting for the confirmation that it still leads.
         case readsUnconfirmed = "reads-unconfirmed"
 
-        static let present = getenv("TERN_PLANTED_MISTAKE").flatMap { PlantedMistake(rawValue: String(cString: $0)) }
+        static let selected = getenv("TERN_PLANTED_MISTAKE").flatMap { PlantedMistake(rawValue: String(cString: $0)) }
 
         /// Returns the response that the faulty leader pretends to have received for this message.
         fileprivate func answer(to body: Message.Body) -> Message.Body? {
@@ -26,8 +26,8 @@
     }
 
     extension ReplicaLoop {
-        func forgeAnswers(to envelopes: [Envelope]) {
-            guard let mistake = PlantedMistake.present, core.raft.isLeader else { return }
+        func forgeResponses(to envelopes: [Envelope]) {
+            guard let mistake = PlantedMistake.selected, core.raft.isLeader else { return }
             for envelope in envelopes {
                 guard case .raft(let message) = envelope.message, let body = mistake.answer(to: message.body) else {
                     continue

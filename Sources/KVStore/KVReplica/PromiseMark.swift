@@ -1,5 +1,8 @@
-// A marker file which records that this member has used lease reads. A follower's promise not to vote must hold across
-// a restart, even a restart without `--lease-reads`. The empty file is synced before the first promise.
+// With lease reads, a follower promises its leader not to vote for another member for a while, so that the leader can
+// serve reads without a round of heartbeats.
+//
+// This is a marker file which records that this member has used lease reads. The promise must hold across a restart,
+// even a restart without `--lease-reads`. The empty file is synced before the first promise.
 import Raft
 import System
 
@@ -14,9 +17,9 @@ package enum PromiseMark {
     ) throws(ConfigurationError) -> RaftSettings {
         let path = "\(directory)/\(fileName)"
         guard settings.leaseReads else {
-            var changed = settings
-            changed.mayHavePromised = Files.exists(path)
-            return changed
+            var adjusted = settings
+            adjusted.mayHavePromised = Files.exists(path)
+            return adjusted
         }
         // Writes the file even if it exists, because an earlier start may have ended before syncing it.
         do throws(FileError) { try Files.write("", to: path, mode: 0o600, isDurable: true) } catch {

@@ -2,11 +2,11 @@
 import KVCore
 
 /// The snapshot for readers on other threads.
-struct Published: Sendable {
+struct PublishedSnapshot: Sendable {
     private(set) var snapshot: StoreSnapshot
     /// A reader has taken the current snapshot.
     private(set) var wasRead = false
-    private static let none = StoreSnapshot()
+    private static let empty = StoreSnapshot()
 
     init(_ snapshot: StoreSnapshot) { self.snapshot = snapshot }
 
@@ -21,5 +21,5 @@ struct Published: Sendable {
     }
 
     /// Releases the snapshot, so that the next change of the state needs no copy-on-write copy.
-    mutating func letGo() { snapshot = Self.none }
+    mutating func releaseSnapshot() { snapshot = Self.empty }
 }

@@ -15,7 +15,7 @@ extension Replica {
     /// Executes a transaction that was authorized under version `auth` of the users and roles; nil means that
     /// authentication is disabled. Throws `.authChanged` if that version is no longer current.
     package func propose(_ txn: Txn, auth: UInt64?) async throws(ProposeError) -> TxnResult {
-        guard txn.pastRanges.isEmpty else { return try await proposeWithPast(txn, fence: nil, auth: auth).get() }
+        guard txn.pastRanges.isEmpty else { return try await proposeWithPastReads(txn, fence: nil, auth: auth).get() }
         guard case .txn(let result) = try await execute(Command(txn, auth: auth)) else { throw .unknownOutcome }
         return result
     }

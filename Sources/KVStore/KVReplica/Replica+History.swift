@@ -15,8 +15,8 @@ package enum HistoryError: Error, Hashable, Sendable {
 }
 
 extension Replica {
-    private static let lagMilliseconds = 20
-    private static let lagRoundsMax = 250
+    private static let retryMilliseconds = 20
+    private static let retriesMax = 250
 
     /// Builds a view of the store at an earlier revision; only the keys in `range` are guaranteed to be correct. Uses
     /// the history in memory if it reaches back far enough, and otherwise the disk. `done` is called on the caller's
@@ -29,14 +29,14 @@ extension Replica {
             if revision >= snapshot.windowFloor { return done(.success(try view(at: revision))) }
             let past = try PastView(snapshot, at: revision, range)
             guard historyReads.beginView() else {
-                return done(.failure(.unavailable("too many reads of the past at once")))
+                return done(.failure(.unavailable("too many concurrent reads of old revisions")))
             }
             NIOThreadPool.singleton.submit { [self] state in
                 guard case .active = state else {
                     historyReads.endView()
                     return done(.failure(.unavailable("stopped")))
                 }
-                let result = collect(past)
+                let result = buildViewFromDisk(past)
                 // Releases the slot first, so that a caller that asks again at once is not refused.
                 historyReads.endView()
                 done(result)
@@ -44,32 +44,32 @@ extension Replica {
         } catch { done(.failure(.refused(error))) }
     }
 
-    private func collect(_ start: PastView) -> Result<KVView, HistoryError> {
+    private func buildViewFromDisk(_ start: PastView) -> Result<KVView, HistoryError> {
         var past = start
         do throws(DiskError) {
             while let through = past.needsThrough {
                 guard let store = loop.stateStore.withLock({ $0 }) else { return .failure(.unavailable("stopped")) }
-                historyReads.count()
+                historyReads.countRead()
                 // Fetched before the history, so that changes written in between are not mistaken for a gap.
                 let written = store.writtenRevision
                 let items = try store.history(after: past.seen, through: through)
                 if items.isEmpty {
                     guard past.seen < written else { return .failure(.unavailable("not written yet")) }
-                    return .failure(missing(after: past.seen))
+                    return .failure(missingHistoryError(after: past.seen))
                 }
-                for item in items where !past.add(item) { return .failure(missing(after: past.seen)) }
+                for item in items where !past.add(item) { return .failure(missingHistoryError(after: past.seen)) }
             }
         } catch {
-            configuration.logger.error("history", metadata: ["error": "\(error)"])
+            configuration.logger.error("cannot read history from disk", metadata: ["error": "\(error)"])
             return .failure(.unavailable("\(error)"))
         }
-        guard let view = past.finish() else { return .failure(missing(after: past.seen)) }
+        guard let view = past.finish() else { return .failure(missingHistoryError(after: past.seen)) }
         return .success(view)
     }
 
     /// Returns the error for history that this member lacks. The history was compacted, or the member caught up from a
     /// snapshot, which contains only recent changes.
-    private func missing(after revision: Revision) -> HistoryError {
+    private func missingHistoryError(after revision: Revision) -> HistoryError {
         .refused(.compacted(max(view().compactRevision, revision.next)))
     }
 
@@ -81,6 +81,7 @@ extension Replica {
 
     private func isReplaying(_ id: WatchID) -> Bool { loop.replays.withLock { $0.contains(id) } }
 
+    /// Starts a watch whose first revisions must be read from disk.
     func replay(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
@@ -96,8 +97,8 @@ extension Replica {
                 replays.remove(id)
                 return replays.isEmpty
             }
-            if isLast { loop.passes.withLock { $0.removeAll() } }
-            if let last { await tell([last], deliver) }
+            if isLast { loop.historyCache.withLock { $0.removeAll() } }
+            if let last { await deliverOnLoop([last], deliver) }
         }
     }
 
@@ -108,25 +109,25 @@ extension Replica {
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) async -> WatchDelivery? {
         var next = after
-        var lagRounds = 0
+        var retries = 0
         while isReplaying(id) {
             let floor = loop.published.withLock { $0.snapshot.windowFloor }
             if next >= floor {
-                if await join(id, range, after: next, deliver) { return nil }
+                if await continueFromMemory(id, range, after: next, deliver) { return nil }
                 if loop.isMailboxClosed { return .ended(.stopped) }
                 continue
             }
-            let read = await read(id, range, after: next, through: floor)
+            let readResult = await readPiece(id, range, after: next, through: floor)
             guard isReplaying(id) else { return nil }
-            guard case .success(let found) = read else { return .ended(loop.isMailboxClosed ? .stopped : .unreadable) }
-            guard let piece = found else {
-                lagRounds += 1
+            guard case .success(let nextPiece) = readResult else { return .ended(loop.isMailboxClosed ? .stopped : .unreadable) }
+            guard let piece = nextPiece else {
+                retries += 1
                 if next.next < view().compactRevision { return .compacted(view().compactRevision) }
-                guard lagRounds < Self.lagRoundsMax, await pause() else { return .ended(.unreadable) }
+                guard retries < Self.retriesMax, await pause() else { return .ended(.unreadable) }
                 continue
             }
             guard piece.first == next.next else { return .compacted(max(piece.first, view().compactRevision)) }
-            if !piece.deliveries.isEmpty { await tell(piece.deliveries, deliver) }
+            if !piece.deliveries.isEmpty { await deliverOnLoop(piece.deliveries, deliver) }
             next = piece.last
             while !isWritable(), isReplaying(id) { guard await pause() else { return .ended(.stopped) } }
         }
@@ -134,11 +135,12 @@ extension Replica {
     }
 
     /// Delivers on the replica's thread, like every delivery.
-    private func tell(_ deliveries: [WatchDelivery], _ deliver: @escaping @Sendable (WatchDelivery) -> Void) async {
+    private func deliverOnLoop(_ deliveries: [WatchDelivery], _ deliver: @escaping @Sendable (WatchDelivery) -> Void) async {
         await loop.call(orElse: ()) { _ in for delivery in deliveries { deliver(delivery) } }
     }
 
-    private func join(
+    /// Hands the watch over to the event loop. Returns false if it is still too far behind or the replica has stopped.
+    private func continueFromMemory(
         _ id: WatchID, _ range: KeyRange, after: Revision, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) async -> Bool {
         await loop.call(orElse: false) { [self] loop in
@@ -151,48 +153,48 @@ extension Replica {
 
     /// The next piece of history, from the cache or from disk; nil if it is not written yet. Fails if the disk fails or
     /// the watch is gone.
-    private func read(
+    private func readPiece(
         _ id: WatchID, _ range: KeyRange, after: Revision, through: Revision
     ) async -> Result<HistoryPiece?, ReadFailure> {
-        if let piece = loop.passes.withLock({ $0.next(range, after: after) }) { return .success(piece) }
+        if let piece = loop.historyCache.withLock({ $0.next(range, after: after) }) { return .success(piece) }
         await historyReads.beginReplay()
         defer { historyReads.endReplay() }
         guard isReplaying(id) else { return .failure(ReadFailure()) }
         // An earlier watch in the queue may have read the same piece.
-        if let piece = loop.passes.withLock({ $0.next(range, after: after) }) { return .success(piece) }
+        if let piece = loop.historyCache.withLock({ $0.next(range, after: after) }) { return .success(piece) }
         return await withCheckedContinuation {
-            (waiting: CheckedContinuation<Result<HistoryPiece?, ReadFailure>, Never>) in
+            (continuation: CheckedContinuation<Result<HistoryPiece?, ReadFailure>, Never>) in
             NIOThreadPool.singleton.submit { [self] state in
                 guard case .active = state, isReplaying(id) else {
-                    return waiting.resume(returning: .failure(ReadFailure()))
+                    return continuation.resume(returning: .failure(ReadFailure()))
                 }
-                waiting.resume(returning: readHere(range, after: after, through: through))
+                continuation.resume(returning: readFromDisk(range, after: after, through: through))
             }
         }
     }
 
-    private func readHere(
+    private func readFromDisk(
         _ range: KeyRange, after: Revision, through: Revision
     ) -> Result<HistoryPiece?, ReadFailure> {
         let generation = loop.generation.load(ordering: .acquiring)
         do throws(DiskError) {
             guard let store = loop.stateStore.withLock({ $0 }) else { return .failure(ReadFailure()) }
-            historyReads.count()
+            historyReads.countRead()
             let items = try store.history(after: after, through: through)
-            loop.passes.withLock { passes in
+            loop.historyCache.withLock { historyCache in
                 // Does not cache history of a state that a snapshot has replaced meanwhile.
                 guard generation == loop.generation.load(ordering: .acquiring) else { return }
-                passes.add(items, after: after)
+                historyCache.add(items, after: after)
             }
             return .success(HistoryPiece(items[...], range))
         } catch {
-            configuration.logger.error("history", metadata: ["error": "\(error)"])
+            configuration.logger.error("cannot read history from disk", metadata: ["error": "\(error)"])
             return .failure(ReadFailure())
         }
     }
 
     private func pause() async -> Bool {
-        do { try await Task.sleep(for: .milliseconds(Self.lagMilliseconds)) } catch { return false }
+        do { try await Task.sleep(for: .milliseconds(Self.retryMilliseconds)) } catch { return false }
         return true
     }
 }

@@ -8,9 +8,9 @@ import Raft
 extension Replica {
     /// Publishes this member's name and client URLs, and promotes a temporary learner. Retries until that has succeeded
     /// or the replica ends.
-    package func settleIn(clientURLs: [String]) async {
+    package func completeJoin(clientURLs: [String]) async {
         while !loop.isMailboxClosed {
-            if await isUpToDate(), await hasSettled(clientURLs) { return }
+            if await isUpToDate(), await tryToCompleteJoin(clientURLs) { return }
             do { try await Task.sleep(for: .milliseconds(50)) } catch { return }
         }
     }
@@ -25,27 +25,28 @@ extension Replica {
 
     /// This member's entry in the directory; nil until the leader has written the entry. The member must not update the
     /// entry before then, because the leader's write would overwrite the update.
-    private func entered() async -> Member? {
+    private func ownEntry() async -> Member? {
         let id = configuration.id
         guard !configuration.raft.isWitness else { return await directory().first { $0.id == id } }
         return await loop.call(orElse: nil) { $0.core.state.members[id] }
     }
 
-    private func hasSettled(_ clientURLs: [String]) async -> Bool {
+    /// Makes one attempt at the steps of `completeJoin`, and returns whether all of them are done.
+    private func tryToCompleteJoin(_ clientURLs: [String]) async -> Bool {
         let status = status
-        guard status.leader != nil, let here = status.members.first(where: { $0.id == configuration.id }),
-            let known = await entered()
+        guard status.leader != nil, let ownStatus = status.members.first(where: { $0.id == configuration.id }),
+            let entry = await ownEntry()
         else { return false }
         do throws(ProposeError) {
             if !configuration.raft.isWitness,
-                known.name != configuration.name || known.clientURLs != clientURLs
+                entry.name != configuration.name || entry.clientURLs != clientURLs
             {
-                var told = known
-                told.name = configuration.name
-                told.clientURLs = clientURLs
-                try await updateMember(told)
+                var updated = entry
+                updated.name = configuration.name
+                updated.clientURLs = clientURLs
+                try await updateMember(updated)
             }
-            if here.role == .learner, !here.staysLearner { try await promoteMember(configuration.id) }
+            if ownStatus.role == .learner, !ownStatus.staysLearner { try await promoteMember(configuration.id) }
             // Removes this member's earlier IDs. They remain after the promotion only if the leader runs an older Tern
             // version.
             let id = configuration.id
@@ -54,7 +55,7 @@ extension Replica {
             }
             return true
         } catch {
-            configuration.logger.debug("not settled yet", metadata: ["error": "\(error)"])
+            configuration.logger.debug("joining is not complete yet", metadata: ["error": "\(error)"])
             return false
         }
     }

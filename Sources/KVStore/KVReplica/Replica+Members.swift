@@ -50,10 +50,10 @@ extension Replica {
 
     /// Removes a voter or learner, and then its directory entry.
     package func removeMember(_ peer: PeerID) async throws(ProposeError) {
-        let isOwn = peer == configuration.id
+        let isSelf = peer == configuration.id
         try await requestUntilDone(.remove(peer)) { loop in
             // A member that removes itself may never learn of the commit, so it checks its uncommitted configuration.
-            let members = isOwn ? loop.core.raft.configuration : loop.core.committedConfiguration
+            let members = isSelf ? loop.core.raft.configuration : loop.core.committedConfiguration
             return !members.contains(peer)
         }
         _ = try await execute(.removeMember(peer))
@@ -63,10 +63,10 @@ extension Replica {
     /// Transfers leadership to `peer` or, if that is nil, to the voter with the longest log. Returns when the new
     /// leader is known.
     package func transferLeadership(to peer: PeerID?) async throws(ProposeError) {
-        let old = status.leader
+        let oldLeader = status.leader
         try await requestUntilDone(.transfer(peer)) { loop in
             guard let leader = loop.core.raft.leader else { return false }
-            return peer.map { leader == $0 } ?? (leader != old)
+            return peer.map { leader == $0 } ?? (leader != oldLeader)
         }
     }
 
@@ -75,36 +75,36 @@ extension Replica {
         _ change: MemberChange, seconds: Int64 = changeSeconds, _ isDone: @escaping @Sendable (ReplicaLoop) -> Bool
     ) async throws(ProposeError) {
         let deadline = ContinuousClock.now + .seconds(seconds)
-        var wasAsked = false
+        var wasRequested = false
         while ContinuousClock.now < deadline {
             let answer: MemberChangeAnswer? = await loop.call(orElse: .impossible) { loop in
                 if isDone(loop) { return nil }
-                // `pump` sends the messages and saves the entries that the request produces.
-                defer { loop.pump() }
+                // `processOutputs` sends the messages and saves the entries that the request produces.
+                defer { loop.processOutputs() }
                 return loop.core.request(change)
             }
             guard let answer else { return await waitUntilPublished() }
             // `ProposeError` has no case for a refused change, so `noLeader` stands for "not executed" here.
             if answer == .impossible { throw loop.isMailboxClosed ? .stopped : .noLeader }
-            if answer == .begun || answer == .passedOn { wasAsked = true }
+            if answer == .begun || answer == .passedOn { wasRequested = true }
             for _ in 0..<(Self.changeRetryMilliseconds / Self.changePollMilliseconds) {
                 do { try await Task.sleep(for: .milliseconds(Self.changePollMilliseconds)) } catch {
-                    throw wasAsked ? .unknownOutcome : .noLeader
+                    throw wasRequested ? .unknownOutcome : .noLeader
                 }
                 if await loop.call(orElse: false, isDone) { return await waitUntilPublished() }
             }
         }
-        throw wasAsked ? .unknownOutcome : .noLeader
+        throw wasRequested ? .unknownOutcome : .noLeader
     }
 
     /// Waits until `members()` and `status` show all earlier changes. The loop publishes them at the end of each round.
     private func waitUntilPublished() async { await loop.call(orElse: ()) { _ in } }
 
     /// Before a graceful shutdown, transfers leadership to another voter, if there is one.
-    func handOver() async {
+    func handOverLeadership() async {
         let isNeeded = await loop.call(orElse: false) { loop in
             guard loop.core.raft.isLeader, loop.core.raft.configuration.voters.count > 1 else { return false }
-            defer { loop.pump() }
+            defer { loop.processOutputs() }
             return loop.core.request(.transfer(nil)) == .begun
         }
         guard isNeeded else { return }

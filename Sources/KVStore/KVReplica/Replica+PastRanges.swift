@@ -5,38 +5,38 @@ import KVCore
 import Raft
 
 extension Replica {
-    func proposeWithPast(_ txn: Txn, fence: Term?, auth: UInt64? = nil) async -> Result<TxnResult, ProposeError> {
+    func proposeWithPastReads(_ txn: Txn, fence: Term?, auth: UInt64? = nil) async -> Result<TxnResult, ProposeError> {
         do throws(ProposeError) {
             let requests = txn.pastRanges
             if requests.contains(where: { $0.revision ?? .zero > view().revision }) { try await barrier() }
-            var answers: [RangeRequest: RangeResult] = [:]
-            for request in requests where answers[request] == nil { answers[request] = try await past(request) }
+            var results: [RangeRequest: RangeResult] = [:]
+            for request in requests where results[request] == nil { results[request] = try await readPastRange(request) }
             let result = await withUnsafeContinuation {
-                (waiting: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
-                proposeWhole(txn, fence: fence, auth: auth) { waiting.resume(returning: $0) }
+                (continuation: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
+                proposeUnchanged(txn, fence: fence, auth: auth) { continuation.resume(returning: $0) }
             }
             var missing: [RangeRequest] = []
-            let filled = txn.filled(try result.get(), answers, missing: &missing)
+            let filled = txn.filled(try result.get(), results, missing: &missing)
             // Reads the ranges whose revisions did not exist yet when the transaction was proposed.
-            for request in missing where answers[request] == nil {
-                do throws(ProposeError) { answers[request] = try await past(request) } catch { throw .unknownOutcome }
+            for request in missing where results[request] == nil {
+                do throws(ProposeError) { results[request] = try await readPastRange(request) } catch { throw .unknownOutcome }
             }
             guard !missing.isEmpty else { return .success(filled) }
             missing = []
-            let whole = txn.filled(filled, answers, missing: &missing)
+            let complete = txn.filled(filled, results, missing: &missing)
             // The transaction is done, but some of its reads cannot be answered any more.
-            return missing.isEmpty ? .success(whole) : .failure(.unknownOutcome)
+            return missing.isEmpty ? .success(complete) : .failure(.unknownOutcome)
         } catch { return .failure(error) }
     }
 
     /// Reads a range at a past revision. Returns nil if the transaction itself must decide whether the revision may be
     /// read.
-    private func past(_ request: RangeRequest) async throws(ProposeError) -> RangeResult? {
+    private func readPastRange(_ request: RangeRequest) async throws(ProposeError) -> RangeResult? {
         guard let revision = request.revision else { return nil }
-        let found = await withUnsafeContinuation { (waiting: UnsafeContinuation<Result<KVView, HistoryError>, Never>) in
-            view(at: revision, request.range) { waiting.resume(returning: $0) }
+        let viewResult = await withUnsafeContinuation { (continuation: UnsafeContinuation<Result<KVView, HistoryError>, Never>) in
+            view(at: revision, request.range) { continuation.resume(returning: $0) }
         }
-        switch found {
+        switch viewResult {
         case .success(let view): return view.range(request)
         case .failure(.unavailable): throw .overloaded
         case .failure(.refused(.future)): return nil

@@ -21,16 +21,16 @@ extension Replica {
             where learner.role == .learner && learner.host == earlier.host && learner.port == earlier.port {
                 try await removeMember(learner.id)
             }
-            var number = Member(
+            var newMember = Member(
                 id: PeerID(UInt64.random(in: 1 ..< .max)), name: earlier.name, host: earlier.host, port: earlier.port)
-            number.clientURLs = earlier.clientURLs
-            try await addMember(number)
+            newMember.clientURLs = earlier.clientURLs
+            try await addMember(newMember)
             configuration.logger.notice(
-                "a member that lost its disk is taken in under a new number",
-                metadata: ["name": "\(earlier.name)", "old": "\(peer)", "new": "\(number.id)"])
-            return .taken(number.id)
+                "a member that lost its disk was added again with a new ID",
+                metadata: ["name": "\(earlier.name)", "old": "\(peer)", "new": "\(newMember.id)"])
+            return .accepted(newMember.id)
         } catch {
-            return .refused(error == .noLeader ? missingMajority(earlier) : "the members did not agree: \(error)")
+            return .refused(error == .noLeader ? reportLostMajority(earlier) : "the membership change failed: \(error)")
         }
     }
 
@@ -45,18 +45,18 @@ extension Replica {
 
     /// Returns the error message for a lost majority, with the command that recovers from it. Also logs the message, at
     /// most once a minute, because the command must run on this member.
-    private func missingMajority(_ lost: Member) -> String {
-        let why = """
+    private func reportLostMajority(_ lost: Member) -> String {
+        let message = """
             \(configuration.name) has data, but no majority of the members has: \(lost.name) lost its disk. Start the \
             members that still have their disks. If there are none, stop \(configuration.name) and run there: tern \
             member recover --data-dir \(configuration.dataDirectory) --name \(configuration.name)
             """
-        let shouldLog = complainedAt.withLock { last in
+        let shouldLog = majorityLossLoggedAt.withLock { last in
             guard last.map({ ContinuousClock.now - $0 >= .seconds(60) }) ?? true else { return false }
             last = .now
             return true
         }
-        if shouldLog { configuration.logger.critical("no majority is left", metadata: ["what to do": "\(why)"]) }
-        return why
+        if shouldLog { configuration.logger.critical("no majority is left", metadata: ["what to do": "\(message)"]) }
+        return message
     }
 }

@@ -9,11 +9,11 @@ extension Replica {
     /// Describes how another running member's witness setting differs from this member's. Returns nil if no setting
     /// differs. Also returns nil if this member has a leader, has applied entries or is joining, because a difference
     /// is then the other member's fault.
-    package func contradictedWitness(group: any EventLoopGroup) async -> String? {
+    package func witnessMismatch(group: any EventLoopGroup) async -> String? {
         guard status.leader == nil, status.appliedIndex == .zero, !configuration.joins else { return nil }
-        var changed = configuration
-        changed.witness = await loop.call(orElse: nil) { $0.core.raft.configuration.witness }
-        return await changed.contradictedWitness(group: group)
+        var current = configuration
+        current.witness = await loop.call(orElse: nil) { $0.core.raft.configuration.witness }
+        return await current.witnessMismatch(group: group)
     }
 }
 
@@ -21,23 +21,23 @@ extension ReplicaConfiguration {
     /// Asks the other members for their witness, before a member without data starts, and describes a difference.
     /// Members that do not answer are ignored. So are members with the same cluster ID, because a running cluster may
     /// have replaced its witness.
-    package func contradictedWitness(group: any EventLoopGroup) async -> String? {
+    package func witnessMismatch(group: any EventLoopGroup) async -> String? {
         let others = initialPeers.filter { $0.id != id }
         return await withTaskGroup(of: String?.self) { tasks in
-            for other in others { tasks.addTask { await contradiction(by: other, group) } }
-            var found: [String] = []
-            for await answer in tasks { if let answer { found.append(answer) } }
-            return found.min()
+            for other in others { tasks.addTask { await witnessMismatch(by: other, group) } }
+            var mismatches: [String] = []
+            for await answer in tasks { if let answer { mismatches.append(answer) } }
+            return mismatches.min()
         }
     }
 
-    private func contradiction(by other: PeerAddress, _ group: any EventLoopGroup) async -> String? {
+    private func witnessMismatch(by other: PeerAddress, _ group: any EventLoopGroup) async -> String? {
         let answer: PeerDirectory
         do {
             answer = try await PeerDirectory.ask(
                 host: other.host, port: other.port, cluster: configuredClusterID, tls: tls, group: group, seconds: 1)
         } catch {
-            logger.debug("not asked for its witness", metadata: ["peer": "\(other.name)", "error": "\(error)"])
+            logger.debug("cannot ask a member for its witness setting", metadata: ["peer": "\(other.name)", "error": "\(error)"])
             return nil
         }
         let theirs = answer.witness.map { id in answer.members.first { $0.id == id }?.name ?? "\(id)" }

@@ -14,21 +14,21 @@ package final class Replica: Sendable {
     let loop: ReplicaLoop
     private let group: MultiThreadedEventLoopGroup
     private let port = Atomic<Int>(0)
-    private let lastWatch = Atomic<UInt64>(0)
+    private let lastWatchID = Atomic<UInt64>(0)
     package let historyReads = HistoryReads()
     /// Members that are being added again after they lost their disks.
     let readmitting = Mutex<Set<PeerID>>([])
     /// When the loss of the majority was last logged.
-    let complainedAt = Mutex<ContinuousClock.Instant?>(nil)
+    let majorityLossLoggedAt = Mutex<ContinuousClock.Instant?>(nil)
 
     /// Opens (or makes) the data directory and reads its log. Throws when it is locked, damaged or unwritable.
-    package init(_ wanted: ReplicaConfiguration) throws {
-        let configuration = try wanted.identified()
+    package init(_ requested: ReplicaConfiguration) throws {
+        let configuration = try requested.withStoredIdentity()
         try configuration.validate()
-        try configuration.remember()
+        try configuration.writeWitnessIdentityIfNeeded()
         self.configuration = configuration
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        group.next().execute { WorkerThread.setNiceness(WorkerThread.urgent) }
+        group.next().execute { WorkerThread.setNiceness(WorkerThread.urgentNiceness) }
         let mailbox = Mailbox(inputsMax: configuration.pendingProposalsMax)
         do { loop = try ReplicaLoop(configuration, group.next(), mailbox) } catch {
             group.shutdownGracefully { _ in }
@@ -40,15 +40,15 @@ package final class Replica: Sendable {
     /// can be served. There may be no leader yet; `onLeadership` reports one.
     package func start() async throws {
         loop.readmission.withLock { readmission in
-            readmission = .init { [weak self] peer in await self?.readmit(peer) ?? .refused("it ends") }
+            readmission = .init { [weak self] peer in await self?.readmit(peer) ?? .refused("the member is shutting down") }
         }
         port.store(try await loop.start().get(), ordering: .relaxed)
-        try await loop.stateIsRead().get()
+        try await loop.whenStateIsLoaded().get()
     }
 
     /// Transfers leadership, answers waiting calls, and ends.
     package func stop() async {
-        await handOver()
+        await handOverLeadership()
         await end(isGraceful: true)
     }
 
@@ -59,18 +59,18 @@ package final class Replica: Sendable {
         let endThreads: (@Sendable () -> Void)? = await loop.call(orElse: nil) { $0.end(isGraceful: isGraceful) }
         endThreads?()
         do { try await group.shutdownGracefully() } catch {
-            configuration.logger.warning("event loop", metadata: ["error": "\(error)"])
+            configuration.logger.warning("cannot shut down the event loop", metadata: ["error": "\(error)"])
         }
     }
 
     /// The bound port of the peer listener; 0 without one.
     package var peerPort: Int { port.load(ordering: .relaxed) }
 
-    // MARK: Figures
+    // MARK: Metrics
 
-    package var figures: ReplicaFigures { loop.figures }
+    package var metrics: ReplicaMetrics { loop.metrics }
 
-    /// Starts measuring the round-trip times to the peers. The results appear in `figures` shortly afterwards.
+    /// Starts measuring the round-trip times to the peers. The results appear in `metrics` shortly afterwards.
     package func measurePeers() { loop.post(.run { $0?.measurePeers() }) }
 
     // MARK: Writes
@@ -79,8 +79,8 @@ package final class Replica: Sendable {
     /// it in that term.
     package func propose(_ txn: Txn, fence: Term? = nil) async throws(ProposeError) -> TxnResult {
         let result = await withUnsafeContinuation {
-            (waiting: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
-            propose(txn, fence: fence) { waiting.resume(returning: $0) }
+            (continuation: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
+            propose(txn, fence: fence) { continuation.resume(returning: $0) }
         }
         return try result.get()
     }
@@ -89,12 +89,13 @@ package final class Replica: Sendable {
     package func propose(
         _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
-        guard txn.hasRanges, !txn.pastRanges.isEmpty else { return proposeWhole(txn, fence: fence, done) }
-        Task { done(await proposeWithPast(txn, fence: fence)) }
+        guard txn.hasRanges, !txn.pastRanges.isEmpty else { return proposeUnchanged(txn, fence: fence, done) }
+        Task { done(await proposeWithPastReads(txn, fence: fence)) }
     }
 
-    /// Proposes the transaction as it is. Reads at past revisions get empty results, which `proposeWithPast` fills in.
-    func proposeWhole(
+    /// Proposes the transaction as it is. Reads at past revisions get empty results, which `proposeWithPastReads` fills
+    /// in.
+    func proposeUnchanged(
         _ txn: Txn, fence: Term?, auth: UInt64? = nil,
         _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
@@ -127,10 +128,10 @@ package final class Replica: Sendable {
     /// Renews the lease and returns its TTL in seconds. Throws `.leaseNotFound` if the lease is gone.
     package func keepAlive(_ id: LeaseID) async throws(ProposeError) -> Int64 {
         let result = await withUnsafeContinuation {
-            (waiting: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
-            loop.post(.keepAlive(id) { waiting.resume(returning: $0) })
+            (continuation: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
+            loop.post(.keepAlive(id) { continuation.resume(returning: $0) })
         }
-        guard case .kept(let left) = try ProposeError.checked(result).get(), let ttl = left.first else {
+        guard case .kept(let remainingTTLs) = try ProposeError.checked(result).get(), let ttl = remainingTTLs.first else {
             throw .unknownOutcome
         }
         guard ttl > 0 else { throw .refused(.leaseNotFound) }
@@ -144,26 +145,26 @@ package final class Replica: Sendable {
     package func lease(
         _ id: LeaseID
     ) async throws(ProposeError) -> (lease: Lease?, logTimeMilliseconds: Int64) {
-        let found: (Lease?, Int64)? = await loop.call(orElse: nil) {
+        let result: (Lease?, Int64)? = await loop.call(orElse: nil) {
             ($0.core.state.leases[id], $0.core.state.logTime)
         }
-        guard let found else { throw .stopped }
-        return found
+        guard let result else { throw .stopped }
+        return result
     }
 
     /// Returns all leases of the local state with their keys, and the current log time for computing remaining TTLs.
     package func leases() async throws(ProposeError) -> (leases: [Lease], logTimeMilliseconds: Int64) {
-        let found: ([Lease], Int64)? = await loop.call(orElse: nil) {
+        let result: ([Lease], Int64)? = await loop.call(orElse: nil) {
             ($0.core.state.leases.sorted, $0.core.state.logTime)
         }
-        guard let found else { throw .stopped }
-        return found
+        guard let result else { throw .stopped }
+        return result
     }
 
     func execute(_ command: Command) async throws(ProposeError) -> Outcome {
         let result = await withUnsafeContinuation {
-            (waiting: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
-            loop.post(.propose(command, fence: nil) { waiting.resume(returning: $0) })
+            (continuation: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
+            loop.post(.propose(command, fence: nil) { continuation.resume(returning: $0) })
         }
         return try ProposeError.checked(result).get()
     }
@@ -172,8 +173,8 @@ package final class Replica: Sendable {
 
     /// A linearizable read barrier: waits until `view()` shows everything that was committed before the call.
     package func barrier() async throws(ProposeError) {
-        let result = await withUnsafeContinuation { (waiting: UnsafeContinuation<Result<Void, ProposeError>, Never>) in
-            barrier { waiting.resume(returning: $0) }
+        let result = await withUnsafeContinuation { (continuation: UnsafeContinuation<Result<Void, ProposeError>, Never>) in
+            barrier { continuation.resume(returning: $0) }
         }
         return try result.get()
     }
@@ -198,7 +199,7 @@ package final class Replica: Sendable {
         let snapshot = loop.published.withLock { $0.read() }
         if revision < snapshot.view.compactRevision { throw .compacted(snapshot.view.compactRevision) }
         let now = Clock.milliseconds()
-        if let known = loop.pastViews.withLock({ $0.find(revision, now: now) }) { return known }
+        if let cached = loop.pastViews.withLock({ $0.find(revision, now: now) }) { return cached }
         let view = try snapshot.view(at: revision)
         loop.pastViews.withLock { views in
             // Does not cache a view of a state that a snapshot has replaced meanwhile.
@@ -231,7 +232,7 @@ package final class Replica: Sendable {
     ) -> WatchID {
         // Revision 1 is the empty store and has no changes, so no watch needs to start before it.
         let after = requested.map { max($0, Revision(1)) }
-        let id = WatchID(rawValue: lastWatch.add(1, ordering: .relaxed).newValue)
+        let id = WatchID(rawValue: lastWatchID.add(1, ordering: .relaxed).newValue)
         guard let after else {
             loop.post(.watch(id, range, after: nil, deliver, fromDisk: nil))
             return id
@@ -277,14 +278,14 @@ package final class Replica: Sendable {
 extension ReplicaLoop {
     /// Runs `body` on the event loop and returns its result. Returns `fallback` if the replica has ended.
     func call<T: Sendable>(orElse fallback: T, _ body: @escaping @Sendable (ReplicaLoop) -> T) async -> T {
-        await withUnsafeContinuation { (waiting: UnsafeContinuation<T, Never>) in
+        await withUnsafeContinuation { (continuation: UnsafeContinuation<T, Never>) in
             let input = ReplicaInput.run { loop in
-                if let loop { waiting.resume(returning: body(loop)) } else { waiting.resume(returning: fallback) }
+                if let loop { continuation.resume(returning: body(loop)) } else { continuation.resume(returning: fallback) }
             }
             switch mailbox.post(input) {
             case .queued: return
             case .first: wake()
-            case .overloaded, .stopped: waiting.resume(returning: fallback)
+            case .overloaded, .stopped: continuation.resume(returning: fallback)
             }
         }
     }
@@ -319,7 +320,7 @@ extension Replica {
     package func distrustState() async {
         await loop.call(orElse: ()) { loop in
             loop.core.distrustState(at: loop.core.state.appliedIndex)
-            loop.pump()
+            loop.processOutputs()
         }
     }
 

@@ -16,9 +16,9 @@ extension ReplicaConfiguration {
     package mutating func useTimings(
         heartbeatMilliseconds: Int?, electionMilliseconds: Int?
     ) throws(ConfigurationError) {
-        let usual = Int(tickMilliseconds) * raft.heartbeatTicks
-        let most = max(1, (electionMilliseconds ?? .max) / Self.heartbeatsMin)
-        let heartbeat = heartbeatMilliseconds ?? min(usual, most)
+        let defaultHeartbeat = Int(tickMilliseconds) * raft.heartbeatTicks
+        let longestHeartbeat = max(1, (electionMilliseconds ?? .max) / Self.heartbeatsMin)
+        let heartbeat = heartbeatMilliseconds ?? min(defaultHeartbeat, longestHeartbeat)
         guard (1...Self.electionMillisecondsMax / Self.heartbeatsMin).contains(heartbeat) else {
             throw ConfigurationError("a heartbeat interval of \(heartbeat) ms is not possible")
         }
@@ -28,15 +28,15 @@ extension ReplicaConfiguration {
                 "an election time-out of \(election) ms is not possible: it is \(Self.heartbeatsMin) heartbeat "
                     + "intervals (\(heartbeat) ms) or more, and at most \(Self.electionMillisecondsMax) ms")
         }
-        use(heartbeat: heartbeat, election: max(election, Self.electionMillisecondsMin))
+        setTicks(heartbeat: heartbeat, election: max(election, Self.electionMillisecondsMin))
     }
 
-    private mutating func use(heartbeat: Int, election: Int) {
-        let usual = RaftSettings()
+    private mutating func setTicks(heartbeat: Int, election: Int) {
+        let defaults = RaftSettings()
         raft.heartbeatTicks = max(1, heartbeat / Int(tickMilliseconds))
         raft.electionTicksMin = election / Int(tickMilliseconds)
         raft.electionTicksMax = 2 * raft.electionTicksMin
-        raft.saveStallTicks = raft.electionTicksMax * usual.saveStallTicks / usual.electionTicksMax
+        raft.saveStallTicks = raft.electionTicksMax * defaults.saveStallTicks / defaults.electionTicksMax
         // Lets requests wait for a leader long enough to survive an election.
         holdMilliseconds = min(ReplicaLimits().answerMilliseconds, max(holdMilliseconds, Int64(3 * election)))
     }

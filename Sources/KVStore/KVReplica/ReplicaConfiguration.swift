@@ -100,7 +100,7 @@ package struct ReplicaConfiguration: Sendable {
     /// committed entry.
     package var fatal: @Sendable (String) -> Void = { _ in exit(1) }
     /// Called once on the replica's thread, before this member votes in a cluster that it founds with others.
-    package var willFound: @Sendable () throws -> Void = {}
+    package var willBootstrap: @Sendable () throws -> Void = {}
     /// Called before `fatal` if this member has no data although its cluster has.
     package var wasRefused: @Sendable () -> Void = {}
 

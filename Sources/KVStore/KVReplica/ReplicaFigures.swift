@@ -43,37 +43,37 @@ package final class DurationHistogram: Sendable {
 }
 
 /// The traffic with one other member since the start of the process.
-package final class PeerTally: Sendable {
+package final class PeerMetrics: Sendable {
     package let sentBytes = Atomic<UInt64>(0)
     package let receivedBytes = Atomic<UInt64>(0)
     /// The number of messages that were dropped because the peer was not connected or its queue was full.
     package let sentFailures = Atomic<UInt64>(0)
     package let isConnected = Atomic<Bool>(false)
-    /// The connection's round-trip times as the kernel measures them, sampled each time the figures are read.
+    /// The connection's round-trip times as the kernel measures them, sampled each time the metrics are read.
     package let roundTrips = DurationHistogram(bounds: DurationHistogram.roundTripBounds)
 }
 
-/// The figures of one replica.
-package final class ReplicaFigures: Sendable {
+/// The metrics of one replica.
+package final class ReplicaMetrics: Sendable {
     /// The durations of log saves, including their syncs.
     package let logSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
     /// The durations of state checkpoints, including their syncs.
     package let stateSyncs = DurationHistogram(bounds: DurationHistogram.syncBounds)
-    private let tallies = Mutex<[PeerID: PeerTally]>([:])
+    private let metricsByPeer = Mutex<[PeerID: PeerMetrics]>([:])
 
-    package var peers: [(id: PeerID, tally: PeerTally)] {
-        tallies.withLock { $0.map { ($0.key, $0.value) } }.sorted { $0.id < $1.id }
+    package var peers: [(id: PeerID, metrics: PeerMetrics)] {
+        metricsByPeer.withLock { $0.map { ($0.key, $0.value) } }.sorted { $0.id < $1.id }
     }
 
-    /// The peer's tally, made at first use.
-    func tally(_ peer: PeerID) -> PeerTally {
-        tallies.withLock { tallies in
-            if let known = tallies[peer] { return known }
-            let made = PeerTally()
-            tallies[peer] = made
-            return made
+    /// The peer's metrics, created at first use.
+    func peerMetrics(_ peer: PeerID) -> PeerMetrics {
+        metricsByPeer.withLock { metricsByPeer in
+            if let existing = metricsByPeer[peer] { return existing }
+            let created = PeerMetrics()
+            metricsByPeer[peer] = created
+            return created
         }
     }
 
-    func forget(_ peer: PeerID) { tallies.withLock { _ = $0.removeValue(forKey: peer) } }
+    func forget(_ peer: PeerID) { metricsByPeer.withLock { _ = $0.removeValue(forKey: peer) } }
 }

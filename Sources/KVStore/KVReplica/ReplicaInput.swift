@@ -46,45 +46,45 @@ enum ReplicaInput: Sendable {
 
 /// Inputs that wait for the loop.
 final class Mailbox: Sendable {
-    private struct Box {
+    private struct State {
         var inputs: [ReplicaInput] = []
         var isScheduled = false
         var isClosed = false
     }
-    private let box = Mutex(Box())
+    private let state = Mutex(State())
     private let inputsMax: Int
 
     init(inputsMax: Int) { self.inputsMax = inputsMax }
 
-    enum Posted { case first, queued, overloaded, stopped }
+    enum PostResult { case first, queued, overloaded, stopped }
 
     /// Queues an input. If the result is `.first`, the caller must wake the loop.
-    func post(_ input: ReplicaInput) -> Posted {
-        box.withLock { box in
-            if box.isClosed { return .stopped }
-            if input.isBounded, box.inputs.count >= inputsMax { return .overloaded }
-            box.inputs.append(input)
-            defer { box.isScheduled = true }
-            return box.isScheduled ? .queued : .first
+    func post(_ input: ReplicaInput) -> PostResult {
+        state.withLock { state in
+            if state.isClosed { return .stopped }
+            if input.isBounded, state.inputs.count >= inputsMax { return .overloaded }
+            state.inputs.append(input)
+            defer { state.isScheduled = true }
+            return state.isScheduled ? .queued : .first
         }
     }
 
     func take() -> [ReplicaInput] {
-        box.withLock { box in
-            box.isScheduled = false
-            defer { box.inputs = [] }
-            return box.inputs
+        state.withLock { state in
+            state.isScheduled = false
+            defer { state.inputs = [] }
+            return state.inputs
         }
     }
 
-    var isClosed: Bool { box.withLock { $0.isClosed } }
+    var isClosed: Bool { state.withLock { $0.isClosed } }
 
     /// Closes the mailbox to new inputs, and returns the inputs that are still waiting.
     func close() -> [ReplicaInput] {
-        box.withLock { box in
-            box.isClosed = true
-            defer { box.inputs = [] }
-            return box.inputs
+        state.withLock { state in
+            state.isClosed = true
+            defer { state.inputs = [] }
+            return state.inputs
         }
     }
 }

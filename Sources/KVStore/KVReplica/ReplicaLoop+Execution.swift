@@ -9,15 +9,15 @@ extension ReplicaLoop {
         let thread = executor ?? WorkerThread("apply")
         executor = thread
         thread.submit { [self] in
-            let done = execution.run()
+            let result = execution.run()
             eventLoop.execute { [self] in
                 guard !isEnded else { return }
-                let before = core.state
+                let oldState = core.state
                 core.wake(at: Clock.milliseconds())
-                core.executed(done)
-                pump()
+                core.executed(result)
+                processOutputs()
                 // Frees the old state on the `apply` thread too, because freeing a large tree takes long.
-                thread.submit { withExtendedLifetime(before) {} }
+                thread.submit { withExtendedLifetime(oldState) {} }
             }
         }
     }

@@ -8,7 +8,7 @@ import Raft
 extension ReplicaLoop {
     /// Asks the other members whether this member is new, and ends the process if it may have taken part before. The
     /// requests use another event loop, since this one may stop meanwhile.
-    func proveNew(_ directory: UInt64) async {
+    func runFoundingCheck(_ directory: UInt64) async {
         let foundingCheck = FoundingCheck(
             configuration, directoryID: directory, MultiThreadedEventLoopGroup.singleton,
             isOver: { [self] in isMailboxClosed })
@@ -17,27 +17,27 @@ extension ReplicaLoop {
             .run { loop in
                 guard let loop, !loop.isEnded else { return }
                 switch outcome.verdict {
-                case .isNew: loop.found(outcome.founders)
-                case .tookPart, .open: loop.refuseItself()
+                case .isNew: loop.startAsNewMember(outcome.founders)
+                case .tookPart, .open: loop.exitAsRefused()
                 }
             })
     }
 
     /// Records the founders' directory IDs on disk, and then starts to take part. By these IDs this member later
     /// recognises a founder whose start was delayed.
-    private func found(_ founders: Founders) {
+    private func startAsNewMember(_ founders: Founders) {
         do {
-            if !founders.isEmpty { try configuration.willFound() }
-            try foundingMark?.begin(with: founders, in: configuration.dataDirectory)
+            if !founders.isEmpty { try configuration.willBootstrap() }
+            try foundingMark?.recordStart(with: founders, in: configuration.dataDirectory)
         } catch { return fatal("\(error)") }
         if !founders.isEmpty {
             configuration.logger.notice("a new cluster begins", metadata: ["members": "\(founders.count)"])
         }
-        begin()
+        startParticipating()
     }
 
-    private func refuseItself() {
-        do { try foundingMark?.refuse(in: configuration.dataDirectory) } catch { return fatal("\(error)") }
+    private func exitAsRefused() {
+        do { try foundingMark?.recordRefusal(in: configuration.dataDirectory) } catch { return fatal("\(error)") }
         configuration.wasRefused()
         fatal(
             """
@@ -48,21 +48,21 @@ extension ReplicaLoop {
     }
 
     /// Answers another member with an empty disk.
-    func answer(_ inquiry: PeerFounding, _ reply: @escaping @Sendable (PeerFoundingAnswer) -> Void) {
+    func answer(_ request: PeerFounding, _ reply: @escaping @Sendable (PeerFoundingAnswer) -> Void) {
         guard !isEnded, !configuration.raft.isWitness else { return reply(.answer(.cannotTell)) }
-        let isOfThisCluster = inquiry.cluster == configuration.clusterID
+        let isOfThisCluster = request.cluster == configuration.clusterID
         if awaitsFoundingCheck {
             guard isOfThisCluster, let foundingMark else { return reply(.answer(.cannotTell)) }
             return reply(.answer(.nothing(directory: foundingMark.directory)))
         }
         guard isOfThisCluster else { return reply(.otherCluster(configuration.clusterID)) }
-        if let answer = answer(inquiry.question) { return reply(.answer(answer)) }
+        if let answer = answer(request.question) { return reply(.answer(answer)) }
         handle(
             .read { [self] failure in
                 guard failure == nil, !isEnded else { return reply(.answer(.cannotTell)) }
-                reply(.answer(answer(inquiry.question) ?? .isUnknown))
+                reply(.answer(answer(request.question) ?? .isUnknown))
             })
-        pump()
+        processOutputs()
     }
 
     private func answer(_ question: FoundingQuestion) -> FoundingAnswer? {

@@ -11,12 +11,12 @@ extension ReplicaLoop {
     /// touches. So if no reader has used the snapshot, it is released while the entries are applied. A reader that
     /// arrives meanwhile waits for the new snapshot.
     func takeOutput() -> ReplicaOutput? {
-        let waiting = core.raft.commitIndex.distance(after: core.state.appliedIndex)
-        guard waiting > 0, waiting <= Self.entriesInPlaceMax, published.withLock({ !$0.wasRead }) else {
+        let unappliedCount = core.raft.commitIndex.distance(after: core.state.appliedIndex)
+        guard unappliedCount > 0, unappliedCount <= Self.entriesInPlaceMax, published.withLock({ !$0.wasRead }) else {
             return core.takeOutput()
         }
         return published.withLock { published in
-            published.letGo()
+            published.releaseSnapshot()
             let output = core.takeOutput()
             published.publish(core.snapshot)
             return output

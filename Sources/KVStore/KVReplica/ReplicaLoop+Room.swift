@@ -6,33 +6,34 @@ import NIOPosix
 import Synchronization
 
 extension ReplicaLoop {
-    private static let lookMilliseconds: Int64 = 1000
+    private static let diskSpaceCheckMilliseconds: Int64 = 1000
 
-    func lookAtRoom(_ now: Int64) {
-        guard room.configuredBytes >= 0, !isLookingAtRoom, now - lastLookAtRoom >= Self.lookMilliseconds else { return }
-        (isLookingAtRoom, lastLookAtRoom) = (true, now)
+    /// Starts a measurement if one is due, unless the check is disabled (a negative threshold).
+    func checkDiskSpace(_ now: Int64) {
+        guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace, now - lastDiskSpaceCheck >= Self.diskSpaceCheckMilliseconds else { return }
+        (isCheckingDiskSpace, lastDiskSpaceCheck) = (true, now)
         let path = configuration.dataDirectory
         NIOThreadPool.singleton.submit { [self] state in
             guard case .active = state else { return }
             let space = DiskSpace(of: path)
-            post(.run { $0?.noteRoom(space) })
+            post(.run { $0?.recordDiskSpace(space) })
         }
     }
 
-    private func noteRoom(_ space: DiskSpace?) {
-        isLookingAtRoom = false
+    private func recordDiskSpace(_ space: DiskSpace?) {
+        isCheckingDiskSpace = false
         guard let space else { return }
         let reusable = stateStore.withLock { $0?.reusableBytes } ?? 0
-        let hasChanged = room.note(space, reusableBytes: reusable)
-        status.withLock { ($0.diskFreeBytes, $0.isDiskLow) = (space.freeBytes, room.isLow) }
+        let hasChanged = diskSpaceMonitor.update(space, reusableBytes: reusable)
+        status.withLock { ($0.diskFreeBytes, $0.isDiskLow) = (space.freeBytes, diskSpaceMonitor.isLow) }
         guard hasChanged else { return }
-        core.diskRoomChanged(isLow: room.isLow)
-        let facts: Logger.Metadata = [
-            "free": "\(space.freeBytes)", "mark": "\(room.bytesMin(of: space))", "within": "\(reusable)",
+        core.diskRoomChanged(isLow: diskSpaceMonitor.isLow)
+        let details: Logger.Metadata = [
+            "free": "\(space.freeBytes)", "threshold": "\(diskSpaceMonitor.bytesMin(of: space))", "freeInDatabase": "\(reusable)",
             "path": "\(configuration.dataDirectory)"
         ]
-        guard room.isLow else { return configuration.logger.notice("the disk has room again", metadata: facts) }
+        guard diskSpaceMonitor.isLow else { return configuration.logger.notice("the disk has room again", metadata: details) }
         configuration.logger.warning(
-            "the disk is nearly full: once a majority of disks is, new writes are refused", metadata: facts)
+            "the disk is nearly full: once a majority of disks is, new writes are refused", metadata: details)
     }
 }

@@ -11,49 +11,49 @@ extension ReplicaLoop {
 
     /// Processes waiting inputs, starting with those left over from the last round.
     func drain() {
-        guard !isPutOff else { return }
-        takeWaiting()
-        if waiting.isEmpty {
-            waiting = mailbox.take()[...]
-            takeWaiting()
+        guard !isNextRoundScheduled else { return }
+        handlePendingInputs()
+        if pendingInputs.isEmpty {
+            pendingInputs = mailbox.take()[...]
+            handlePendingInputs()
         }
-        pump()
-        if !waiting.isEmpty { putOff() }
+        processOutputs()
+        if !pendingInputs.isEmpty { scheduleNextRound() }
     }
 
     /// Handles the waiting inputs. Stops early, and leaves the rest waiting, when watches have used up the round's time
     /// or deliveries.
-    private func takeWaiting() {
-        let inputs = waiting
-        waiting = []
-        var began: Int64?
+    private func handlePendingInputs() {
+        let inputs = pendingInputs
+        pendingInputs = []
+        var startTime: Int64?
         for index in inputs.indices {
             handle(inputs[index])
             guard case .watch = inputs[index] else { continue }
-            let now = Clock.milliseconds(), start = began ?? now
-            began = start
-            let isOver = now - start >= configuration.roundMilliseconds || core.noticesGathered >= Self.noticesMax
-            guard !isOver || isEnded else {
-                waiting = inputs[(index + 1)...]
+            let now = Clock.milliseconds(), start = startTime ?? now
+            startTime = start
+            let isRoundUsedUp = now - start >= configuration.roundMilliseconds || core.noticesGathered >= Self.noticesMax
+            guard !isRoundUsedUp || isEnded else {
+                pendingInputs = inputs[(index + 1)...]
                 return
             }
         }
     }
 
     /// True when more entries can be applied than this round has time for.
-    func isOver(since began: Int64) -> Bool {
-        look { $0.hasMoreToApply } && Clock.milliseconds() - began >= configuration.roundMilliseconds
+    func mustYield(since startTime: Int64) -> Bool {
+        readCore { $0.hasMoreToApply } && Clock.milliseconds() - startTime >= configuration.roundMilliseconds
     }
 
     /// Schedules the next round, and suspends all work until then. The delay is needed because the event loop polls its
     /// connections only when no task is due. The nested `execute` puts the round behind the events that arrived
     /// meanwhile. Call this at the end of a round, so that the round's own work does not use up the delay.
-    func putOff() {
-        guard !isPutOff, !isEnded else { return }
-        isPutOff = true
+    func scheduleNextRound() {
+        guard !isNextRoundScheduled, !isEnded else { return }
+        isNextRoundScheduled = true
         eventLoop.scheduleTask(in: .milliseconds(1)) { [self] in
             eventLoop.execute { [self] in
-                isPutOff = false
+                isNextRoundScheduled = false
                 drain()
             }
         }

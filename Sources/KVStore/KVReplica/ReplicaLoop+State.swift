@@ -8,76 +8,76 @@ import Synchronization
 import System
 
 /// A state that is being read.
-struct StateReading {
+struct StateLoad {
     let thread = WorkerThread("load")
-    let ended: EventLoopPromise<Void>
+    let completion: EventLoopPromise<Void>
 }
 
 extension ReplicaInput {
-    func isWatch(_ wanted: WatchID) -> Bool {
-        if case .watch(wanted, _, _, _, _) = self { true } else { false }
+    func isWatch(_ id: WatchID) -> Bool {
+        if case .watch(id, _, _, _, _) = self { true } else { false }
     }
 }
 
 extension ReplicaLoop {
     /// Completes when the state is read; fails when it cannot be used, or when the replica ends.
-    func stateIsRead() -> EventLoopFuture<Void> {
-        eventLoop.flatSubmit { [self] in stateOutcome ?? eventLoop.makeSucceededVoidFuture() }
+    func whenStateIsLoaded() -> EventLoopFuture<Void> {
+        eventLoop.flatSubmit { [self] in stateLoadResult ?? eventLoop.makeSucceededVoidFuture() }
     }
 
     func readState(_ folder: ReplicaFolder) {
-        let reading = StateReading(ended: eventLoop.makePromise())
-        stateReading = reading
-        stateOutcome = reading.ended.futureResult
-        let began = Clock.milliseconds()
-        reading.thread.submit { [self] in
-            let result: Result<FoundState, DiskError>
+        let load = StateLoad(completion: eventLoop.makePromise())
+        stateLoad = load
+        stateLoadResult = load.completion.futureResult
+        let startTime = Clock.milliseconds()
+        load.thread.submit { [self] in
+            let result: Result<LoadedState, DiskError>
             do throws(DiskError) {
-                result = .success(try folder.readState(isWanted: { [mailbox] in !mailbox.isClosed }))
+                result = .success(try folder.readState(shouldContinue: { [mailbox] in !mailbox.isClosed }))
             } catch { result = .failure(error) }
-            eventLoop.execute { [self] in stateWasRead(result, milliseconds: Clock.milliseconds() - began) }
+            eventLoop.execute { [self] in finishStateLoad(result, milliseconds: Clock.milliseconds() - startTime) }
         }
     }
 
-    private func stateWasRead(_ result: Result<FoundState, DiskError>, milliseconds: Int64) {
-        guard let reading = stateReading, !isEnded else { return }
-        stateReading = nil
-        _ = reading.thread.end(within: 0)
+    private func finishStateLoad(_ result: Result<LoadedState, DiskError>, milliseconds: Int64) {
+        guard let load = stateLoad, !isEnded else { return }
+        stateLoad = nil
+        _ = load.thread.end(within: 0)
         switch result {
-        case .failure(let error): return reading.ended.fail(error)
-        case .success(let found):
+        case .failure(let error): return load.completion.fail(error)
+        case .success(let loaded):
             core.wake(at: Clock.milliseconds())
-            if found.damage == nil {
-                core.stateRead(found.machine, found.configuration)
+            if loaded.damage == nil {
+                core.stateRead(loaded.machine, loaded.configuration)
             } else {
                 core.stateUnreadable()
             }
-            use(found)
+            use(loaded)
             configuration.logger.info(
                 "the state is read",
                 metadata: ["keys": "\(core.state.tree.count)", "milliseconds": "\(milliseconds)"])
         }
-        let watches = earlyWatches
-        earlyWatches = []
+        let watches = watchesAwaitingState
+        watchesAwaitingState = []
         for watch in watches { handle(watch) }
-        pump()
-        reading.ended.succeed()
+        processOutputs()
+        load.completion.succeed()
     }
 
     /// Starts writing applied entries to this database.
-    func use(_ found: FoundState) {
-        stateStore.withLock { $0 = found.store }
-        logWriter?.use(found.store)
+    func use(_ loaded: LoadedState) {
+        stateStore.withLock { $0 = loaded.store }
+        logWriter?.use(loaded.store)
         stateWriter = StateWriter(
-            found.store, at: core.state.revision, eventLoop,
-            checkpointMilliseconds: configuration.checkpointMilliseconds, syncs: figures.stateSyncs,
+            loaded.store, at: core.state.revision, eventLoop,
+            checkpointMilliseconds: configuration.checkpointMilliseconds, syncs: metrics.stateSyncs,
             durable: { [self] index in core.stateDurable(at: index) },
             failed: { [self] error in fatal("\(error)") })
-        if let damage = found.damage {
+        if let damage = loaded.damage {
             configuration.logger.error(
-                "the state is damaged: nothing is served until the leader has sent its own",
+                "the state is damaged: nothing is served until the leader has sent a snapshot",
                 metadata: ["reason": "\(damage)"])
         }
-        if found.isRemade { configuration.logger.warning("the state was damaged: it is rebuilt from the log") }
+        if loaded.isRebuilt { configuration.logger.warning("the state was damaged: it is rebuilt from the log") }
     }
 }

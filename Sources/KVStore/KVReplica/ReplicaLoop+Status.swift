@@ -7,10 +7,10 @@ extension ReplicaLoop {
     /// Reads the core without copying it. The `inout` access is exclusive. Without that, the compiler would copy the
     /// large `core` property, and retain all its references, for each call into another module.
     @inline(never)
-    func look<Value>(_ read: (inout ReplicaCore) -> Value) -> Value { read(&core) }
+    func readCore<Value>(_ read: (inout ReplicaCore) -> Value) -> Value { read(&core) }
 
     /// Updates the published numbers in place, and names and members only if they changed. `core` is `inout` to avoid a
-    /// copy, as in `look`.
+    /// copy, as in `readCore`.
     func publishStatus(_ core: inout ReplicaCore) {
         let numbers = core.numbers
         if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }
@@ -18,13 +18,13 @@ extension ReplicaLoop {
         counters.changes = core.changes
         counters.readsByLeaseTotal = core.raft.leaseFigures.reads
         status.withLock { status in
-            if status.leader != numbers.leader || hasNewMembers { nameMembers(&status, numbers.leader) }
+            if status.leader != numbers.leader || hasNewMembers { updateMembers(&status, numbers.leader) }
             copy(numbers, of: &core, into: &status)
         }
         hasNewMembers = false
     }
 
-    private func nameMembers(_ status: inout ReplicaStatus, _ leader: PeerID?) {
+    private func updateMembers(_ status: inout ReplicaStatus, _ leader: PeerID?) {
         status.leader = leader
         status.members = members
         for i in status.members.indices where status.members[i].id == leader { status.members[i].isLeader = true }
@@ -44,6 +44,7 @@ extension ReplicaLoop {
         status.compactRevision = numbers.compactRevision
         status.leaderlessSince = leaderlessSince
         status.stateTroubles = core.stateTroubles
+        // `lag` is the number of entries by which this replica trails the leader's commit index.
         status.isBehind = core.isQuarantined || core.awaitsState || core.lag > 1000
         status.keyCount = numbers.keyCount
         status.stateBytes = numbers.stateBytes
@@ -54,6 +55,7 @@ extension ReplicaLoop {
         status.entryVersion = numbers.entryVersion
         status.pendingProposals = outcomes.count
         status.isWitnessCounting = core.raft.isWitnessEngaged
+        // A "newborn" member started with an empty disk and has not caught up yet.
         status.hasJoined =
             numbers.appliedIndex > .zero && !(configuration.joins && core.raft.isNewborn)
             && core.raft.configuration.contains(configuration.id)

@@ -4,7 +4,7 @@ import Raft
 
 extension ReplicaLoop {
     /// Stops serving, and stores that this member must not start again.
-    func superseded(by cluster: UInt64, _ peer: PeerID) {
+    func exitAsSuperseded(by cluster: UInt64, _ peer: PeerID) {
         guard !isEnded else { return }
         do throws(ConfigurationError) {
             try SupersededMark.write(configuration.dataDirectory, by: cluster)

@@ -15,18 +15,19 @@ final class ReplicaLoop: @unchecked Sendable {
     let eventLoop: any EventLoop
     let mailbox: Mailbox
     /// Inputs from the mailbox that wait for the next rounds.
-    var waiting: ArraySlice<ReplicaInput> = []
-    let published: Mutex<Published>
+    var pendingInputs: ArraySlice<ReplicaInput> = []
+    let published: Mutex<PublishedSnapshot>
     /// The users and roles of the published state. Writers read them here, so that they never wait for `published`.
     let auth = Mutex<AuthRecord?>(nil)
     let status: Mutex<ReplicaStatus>
-    let figures = ReplicaFigures()
+    let metrics = ReplicaMetrics()
     var core: ReplicaCore
-    let pastViews = Mutex(PastViews())
-    let passes = Mutex(HistoryPasses())
+    let pastViews = Mutex(PastViewCache())
+    let historyCache = Mutex(HistoryCache())
     /// The number of times that a snapshot from the leader has replaced the state. Caches use it to detect stale data.
     let generation = Atomic<UInt64>(0)
-    private var lastPastViews: Int64 = 0
+    private var lastPastViewEviction: Int64 = 0
+    /// The value of `core.statesInstalled` when the history caches were last cleared.
     private var statesInstalled = 0
     /// Watches that get history from disk.
     let replays = Mutex<Set<WatchID>>([])
@@ -34,17 +35,18 @@ final class ReplicaLoop: @unchecked Sendable {
     let stateStore: Mutex<StateStore?>
     private var directory: DataDirectory?
     /// The opened storage, held from `init` until `start`. `state` is nil if the state is read after the start.
-    private var beginning: (folder: ReplicaFolder, state: FoundState?)?
-    var stateReading: StateReading?
-    var stateOutcome: EventLoopFuture<Void>?
+    private var openedStorage: (folder: ReplicaFolder, state: LoadedState?)?
+    var stateLoad: StateLoad?
+    var stateLoadResult: EventLoopFuture<Void>?
     /// Watches that wait for the state.
-    var earlyWatches: [ReplicaInput] = []
+    var watchesAwaitingState: [ReplicaInput] = []
     private(set) var logWriter: LogWriter?
     var stateWriter: StateWriter?
     /// The thread that executes long commands. It is created for the first one.
     var executor: WorkerThread?
     private var transport: PeerTransport?
     private var ticker: Ticker?
+    /// The callbacks of waiting proposals. A ticket identifies a request to the core, which returns it with the result.
     private(set) var outcomes: [Ticket: OutcomeHandler] = [:]
     private var reads: [Ticket: @Sendable (ReplicaFailure?) -> Void] = [:]
     private var watches: [WatchID: @Sendable (WatchDelivery) -> Void] = [:]
@@ -57,9 +59,9 @@ final class ReplicaLoop: @unchecked Sendable {
     var leaderlessSince: ContinuousClock.Instant? = .now
     private(set) var members: [ReplicaMember] = []
     var hasNewMembers = true
-    private var isPumping = false
+    private var isProcessingOutputs = false
     /// The next round is scheduled, and continues with the waiting work.
-    var isPutOff = false
+    var isNextRoundScheduled = false
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
     private var isNewborn: Bool
     /// Whether this member has an empty disk and is still asking the others whether it has taken part before.
@@ -70,29 +72,29 @@ final class ReplicaLoop: @unchecked Sendable {
     let readmission = Mutex<Readmission?>(nil)
     struct Readmission { let ask: @Sendable (PeerID) async -> PeerReentryAnswer }
     private(set) var isEnded = false
-    var room: DiskRoom
-    var lastLookAtRoom = Int64.min / 2
-    var isLookingAtRoom = false
+    var diskSpaceMonitor: DiskSpaceMonitor
+    var lastDiskSpaceCheck = Int64.min / 2
+    var isCheckingDiskSpace = false
     /// A round of the loop that takes longer than this is counted in `slowRoundsTotal`.
     private static let slowMilliseconds: Int64 = 100
     /// How long a shutdown waits for each of the disk's threads.
-    static let endSeconds = 2
+    static let shutdownSeconds = 2
 
     init(_ configuration: ReplicaConfiguration, _ eventLoop: any EventLoop, _ mailbox: Mailbox) throws {
         self.configuration = configuration
         self.eventLoop = eventLoop
         self.mailbox = mailbox
-        room = DiskRoom(configuration.diskFreeBytesMin)
+        diskSpaceMonitor = DiskSpaceMonitor(configuration.diskFreeBytesMin)
         let voters =
             configuration.joins
             ? Configuration.empty
             : Configuration(voters: configuration.initialPeers.map(\.id), witness: configuration.witness)
         let folder = try ReplicaFolder(
             path: configuration.dataDirectory, initial: voters, cluster: configuration.clusterID,
-            mayHaveBeen: configuration.raft.isWitness || configuration.joins)
+            mayHaveLostDisk: configuration.raft.isWitness || configuration.joins)
         let start = try folder.start()
         isNewborn = start.restored.isNewborn
-        (directory, beginning) = (folder.directory, (folder, start.state))
+        (directory, openedStorage) = (folder.directory, (folder, start.state))
         stateStore = Mutex(start.state?.store)
         let settings = try PromiseMark.settings(configuration.raft, in: configuration.dataDirectory)
         core = ReplicaCore(
@@ -104,10 +106,10 @@ final class ReplicaLoop: @unchecked Sendable {
             start.restored, isWitness: configuration.raft.isWitness, members: configuration.initialPeers.count,
             joins: configuration.joins)
         let path = configuration.dataDirectory
-        foundingMark = try awaitsFoundingCheck && !configuration.joins ? .ensure(path) : FoundingMark(path)
+        foundingMark = try awaitsFoundingCheck && !configuration.joins ? .readOrCreate(path) : FoundingMark(path)
         status = Mutex(
             ReplicaStatus(id: configuration.id, name: configuration.name, isWitness: configuration.raft.isWitness))
-        published = Mutex(Published(core.snapshot))
+        published = Mutex(PublishedSnapshot(core.snapshot))
         if folder.log.unreadableBytes > 0 {
             configuration.logger.error(
                 "a part of the log cannot be read from the disk", metadata: ["bytes": "\(folder.log.unreadableBytes)"])
@@ -121,18 +123,18 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Starts the disk threads, the peer transport and the timer. Returns the bound peer port.
     func start() -> EventLoopFuture<Int> {
         eventLoop.flatSubmit { [self] in
-            do { return try startHere() } catch { return eventLoop.makeFailedFuture(error) }
+            do { return try startOnLoop() } catch { return eventLoop.makeFailedFuture(error) }
         }
     }
 
-    private func startHere() throws -> EventLoopFuture<Int> {
-        guard let beginning else { throw ProposeError.stopped }
-        self.beginning = nil
+    private func startOnLoop() throws -> EventLoopFuture<Int> {
+        guard let openedStorage else { throw ProposeError.stopped }
+        self.openedStorage = nil
         logWriter = LogWriter(
-            log: beginning.folder.log, state: nil, syncs: figures.logSyncs,
+            log: openedStorage.folder.log, state: nil, syncs: metrics.logSyncs,
             saved: { [self] id, count, seconds in eventLoop.execute { [self] in saved(id, count, seconds) } },
             failed: { [self] error in eventLoop.execute { [self] in fatal("\(error)") } })
-        if let state = beginning.state { use(state) } else { readState(beginning.folder) }
+        if let state = openedStorage.state { use(state) } else { readState(openedStorage.folder) }
         let events = PeerTransportEvents(
             received: { [self] message, peer in
                 guard !awaitsFoundingCheck else { return }
@@ -142,12 +144,12 @@ final class ReplicaLoop: @unchecked Sendable {
                 core.wake(at: now)
                 core.receive(message, from: peer)
             },
-            batchEnded: { [self] in pump() },
+            batchEnded: { [self] in processOutputs() },
             dropped: { [self] peer in core.unreachable(peer) },
             connected: { [self] peer in
                 counters.connectionsTotal += 1
                 core.connected(to: peer)
-                pump()
+                processOutputs()
             },
             connectionLost: { [self] peer in lostConnection(to: peer) },
             directory: { [self] in
@@ -158,35 +160,41 @@ final class ReplicaLoop: @unchecked Sendable {
             tookPart: { [self] peer in core.tookPart(peer) },
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
             reentry: { [self] reentryRequest, reply in
-                guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("it does not run yet")) }
+                guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("the member has not started yet")) }
                 Task { reply(await readmit.ask(reentryRequest.member)) }
             },
             isStranger: { [self] peer in core.raft.isStranger(peer) },
-            superseded: { [self] peer, cluster in superseded(by: cluster, peer) })
-        let transport = try PeerTransport(configuration, eventLoop, figures, events)
+            superseded: { [self] peer, cluster in exitAsSuperseded(by: cluster, peer) })
+        let transport = try PeerTransport(configuration, eventLoop, metrics, events)
         self.transport = transport
         let needsNetwork =
             configuration.joins || configuration.initialPeers.count > 1 || configuration.listenPort != 0
             || core.members.count > 1
         let bound = needsNetwork ? transport.listen() : eventLoop.makeSucceededFuture(0)
         return bound.map { [self] port in
-            if awaitsFoundingCheck { Task { [self] in await proveNew(foundingMark?.directory ?? 0) } } else { begin() }
+            if awaitsFoundingCheck {
+                Task { [self] in await runFoundingCheck(foundingMark?.directory ?? 0) }
+            } else {
+                startParticipating()
+            }
             return port
         }
     }
 
-    func begin() {
+    /// Starts to take part in Raft: at startup, or once the founding check has passed.
+    func startParticipating() {
         awaitsFoundingCheck = false
-        pump()
+        processOutputs()
         startTicking()
     }
 
     func campaign() {
         guard !awaitsFoundingCheck else { return }
         core.campaign()
-        pump()
+        processOutputs()
     }
 
+    /// Queues an input from any thread, or fails it if the mailbox is full or closed.
     func post(_ input: ReplicaInput) {
         switch mailbox.post(input) {
         case .queued: return
@@ -196,8 +204,8 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Starts measuring the round-trip times to the peers. The results appear in `figures` shortly afterwards.
-    func measurePeers() { transport?.measure() }
+    /// Starts measuring the round-trip times to the peers. The results appear in `metrics` shortly afterwards.
+    func measurePeers() { transport?.sampleRoundTripTime() }
 
     func wake() { eventLoop.execute { [self] in drain() } }
 
@@ -209,7 +217,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private func startTicking() {
         guard !isEnded else { return }
         let ticker = Ticker(
-            eventLoop, wait: { [self] in .milliseconds(core.rest()) }, tick: { [self] in pump() })
+            eventLoop, wait: { [self] in .milliseconds(core.rest()) }, tick: { [self] in processOutputs() })
         self.ticker = ticker
         ticker.restart()
     }
@@ -217,7 +225,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private func lostConnection(to peer: PeerID) {
         configuration.logger.info("peer is gone", metadata: ["peer": "\(peer)"])
         core.connectionLost(to: peer)
-        pump()
+        processOutputs()
     }
 
     private func saved(_ id: SaveID, _ count: Int, _ seconds: Double) {
@@ -225,7 +233,7 @@ final class ReplicaLoop: @unchecked Sendable {
         counters.saveSecondsSum += seconds
         guard !isEnded else { return }
         core.saved(id)
-        pump()
+        processOutputs()
     }
 }
 
@@ -244,7 +252,7 @@ extension ReplicaLoop {
             reads[Ticket(rawValue: lastTicket)] = done
             core.read(Ticket(rawValue: lastTicket))
         case .ping(let done): done(nil)
-        case .watch where core.awaitsState: earlyWatches.append(input)
+        case .watch where core.awaitsState: watchesAwaitingState.append(input)
         case .watch(let id, let range, let after, let deliver, let fromDisk):
             // Memory may have dropped the revision since the watcher checked.
             if let after, let fromDisk, isOnlyOnDisk(after) { return fromDisk() }
@@ -252,7 +260,7 @@ extension ReplicaLoop {
             core.watch(id, range, after: after)
         case .cancel(let id):
             replays.withLock { _ = $0.remove(id) }
-            earlyWatches.removeAll { $0.isWatch(id) }
+            watchesAwaitingState.removeAll { $0.isWatch(id) }
             core.cancel(id)
             watches.removeValue(forKey: id)
         case .observe(let observe):
@@ -294,33 +302,33 @@ extension ReplicaLoop {
 extension ReplicaLoop {
     /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
     /// because messages and saves would be lost without the transport and the log writer.
-    func pump() {
-        guard !isEnded, !isPumping, !isPutOff, transport != nil, !awaitsFoundingCheck else { return }
-        isPumping = true
-        var isOver = false
+    func processOutputs() {
+        guard !isEnded, !isProcessingOutputs, !isNextRoundScheduled, transport != nil, !awaitsFoundingCheck else { return }
+        isProcessingOutputs = true
+        var isRoundUsedUp = false
         let now = Clock.milliseconds()
         core.advance(to: now)
-        while !isOver, let output = takeOutput() {
+        while !isRoundUsedUp, let output = takeOutput() {
             perform(output)
-            isOver = self.isOver(since: now)
+            isRoundUsedUp = mustYield(since: now)
         }
-        letGoPastViews(now)
-        lookAtRoom(now)
-        if let fault = look({ $0.fault }) { fatal("cannot go on: \(fault)") }
-        if isNewborn { forgetNewborn() }
+        evictStalePastViews(now)
+        checkDiskSpace(now)
+        if let fault = readCore({ $0.fault }) { fatal("cannot go on: \(fault)") }
+        if isNewborn { removeNewbornMarker() }
         transport?.flush()
-        stateWriter?.offer(&core)
+        stateWriter?.writeIfDue(&core)
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
         publishStatus(&core)
-        isPumping = false
-        if look({ $0.restsTooLong }) { ticker?.restart() }
-        if isOver { putOff() }
+        isProcessingOutputs = false
+        if readCore({ $0.restsTooLong }) { ticker?.restart() }
+        if isRoundUsedUp { scheduleNextRound() }
     }
 
-    private func forgetNewborn() {
+    private func removeNewbornMarker() {
         guard !core.raft.isNewborn, !core.raft.hasUnsaved, let directory else { return }
         isNewborn = false
-        do throws(DiskError) { try directory.forgetNewborn() } catch {
+        do throws(DiskError) { try directory.removeNewbornMarker() } catch {
             configuration.logger.warning(
                 "this member will have to catch up again after a restart", metadata: ["error": "\(error)"])
         }
@@ -330,7 +338,7 @@ extension ReplicaLoop {
         counters.messagesSentTotal += UInt64(output.messages.count)
         for envelope in output.messages { transport?.send(envelope) }
         #if DEBUG
-            forgeAnswers(to: output.messages)
+            forgeResponses(to: output.messages)
         #endif
         // Marks the state as corrupt before queueing the save, which may carry the replacement state.
         if output.condemnsState { logWriter?.distrustState() }
@@ -339,16 +347,16 @@ extension ReplicaLoop {
             if save.state != nil { counters.snapshotsReceivedTotal += 1 }
             logWriter?.submit(save)
         }
-        if look({ $0.hasMoreToApply }) { transport?.flush() }
+        if readCore({ $0.hasMoreToApply }) { transport?.flush() }
         if let execution = output.execution { execute(execution) }
         if let index = output.compactLog { logWriter?.compact(to: index) }
         if output.hasNewState {
-            let snapshot = look { $0.snapshot }
+            let snapshot = readCore { $0.snapshot }
             if let record = snapshot.view.auth { auth.withLock { $0 = record } }
             published.withLock { $0.publish(snapshot) }
         }
-        if core.statesInstalled != statesInstalled { forgetPastViews() }
-        if output.hasNewMembers { adoptMembers() }
+        if core.statesInstalled != statesInstalled { invalidateHistoryCaches() }
+        if output.hasNewMembers { refreshMembers() }
         // Delivering to many watchers takes long: messages to members go out first.
         if !output.notices.isEmpty { transport?.flush() }
         for notice in output.notices { deliver(notice) }
@@ -360,7 +368,7 @@ extension ReplicaLoop {
             if failure != nil { counters.readsFailedTotal += 1 }
             reads.removeValue(forKey: ticket)?(failure)
         }
-        if let news = output.leadership { announce(news) }
+        if let newRole = output.leadership { announce(newRole) }
         for alarm in output.alarms {
             configuration.logger.critical("states differ", metadata: ["alarm": "\(alarm)"])
         }
@@ -368,19 +376,19 @@ extension ReplicaLoop {
 
     /// Drops the cached views of a state that was replaced. Views that are still being built from it will not be
     /// cached.
-    private func forgetPastViews() {
+    private func invalidateHistoryCaches() {
         statesInstalled = core.statesInstalled
         generation.add(1, ordering: .acquiringAndReleasing)
         pastViews.withLock { $0.removeAll() }
-        passes.withLock { $0.removeAll() }
+        historyCache.withLock { $0.removeAll() }
     }
 
     /// Drops old views: each keeps a whole tree in memory.
-    private func letGoPastViews(_ now: Int64) {
-        guard now - lastPastViews >= 1000 else { return }
-        lastPastViews = now
+    private func evictStalePastViews(_ now: Int64) {
+        guard now - lastPastViewEviction >= 1000 else { return }
+        lastPastViewEviction = now
         let compacted = core.state.compactRevision
-        pastViews.withLock { if !$0.isEmpty { $0.letGo(now: now, compacted: compacted) } }
+        pastViews.withLock { if !$0.isEmpty { $0.evictStale(now: now, compacted: compacted) } }
     }
 
     private func deliver(_ notice: WatchNotice) {
@@ -392,18 +400,18 @@ extension ReplicaLoop {
         deliver(notice.delivery)
     }
 
-    private func announce(_ news: ActingRole) {
-        actingRole = news
+    private func announce(_ newRole: ActingRole) {
+        actingRole = newRole
         if let leader = core.raft.leader, leader != lastLeader { counters.leaderChangesTotal += 1 }
         lastLeader = core.raft.leader
         let leader = lastLeader.map { id in core.members.first { $0.id == id }?.name ?? "\(id)" } ?? "none"
-        let role = if case .leading = news { "leading" } else { "following" }
+        let role = if case .leading = newRole { "leading" } else { "following" }
         configuration.logger.info(
             "leadership", metadata: ["role": "\(role)", "leader": "\(leader)", "term": "\(core.raft.term)"])
         for observe in observers { observe(actingRole) }
     }
 
-    private func adoptMembers() {
+    private func refreshMembers() {
         hasNewMembers = true
         transport?.update(core.members)
         let raft = core.raft.configuration
@@ -423,7 +431,7 @@ extension ReplicaLoop {
     }
 }
 
-// MARK: The end
+// MARK: Shutdown
 
 extension ReplicaLoop {
     /// Stops at once. `isGraceful`: writes the applied state first. The returned closure ends the threads, and must run
@@ -440,20 +448,20 @@ extension ReplicaLoop {
         endExecution()
         let changes = isGraceful ? state?.changes(of: &core) : nil
         let logger = configuration.logger
-        for input in waiting + earlyWatches + mailbox.close() { input.refuse(.stopped) }
-        (waiting, earlyWatches) = ([], [])
-        let reading = stateReading
-        reading?.ended.fail(ProposeError.stopped)
+        for input in pendingInputs + watchesAwaitingState + mailbox.close() { input.refuse(.stopped) }
+        (pendingInputs, watchesAwaitingState) = ([], [])
+        let load = stateLoad
+        load?.completion.fail(ProposeError.stopped)
         for watch in watches.keys.sorted() { watches[watch]?(.ended(.stopped)) }
         (outcomes, reads, watches, observers) = ([:], [:], [:], [])
         readmission.withLock { $0 = nil }
         stateStore.withLock { $0 = nil }
         (ticker, logWriter, stateWriter, transport) = (nil, nil, nil, nil)
-        (directory, beginning, stateReading) = (nil, nil, nil)
+        (directory, openedStorage, stateLoad) = (nil, nil, nil)
         return {
             let hasLogEnded = log?.end(isAbandoned: !isGraceful) ?? true
-            let hasStateEnded = state?.end(changes) ?? reading?.thread.end(within: Self.endSeconds) ?? true
-            if !hasLogEnded || !hasStateEnded { logger.warning("the disk hangs: ending without its last writes") }
+            let hasStateEnded = state?.end(changes) ?? load?.thread.end(within: Self.shutdownSeconds) ?? true
+            if !hasLogEnded || !hasStateEnded { logger.warning("the disk does not respond: stopping without waiting for pending writes") }
         }
     }
 }

@@ -30,13 +30,14 @@ final class StateWriter: @unchecked Sendable {
     private let isEnding = Atomic<Bool>(false)
     private var isBusy = false
     /// Whether some writes have not been synced by a checkpoint yet.
-    private var isDirty = false
+    private var hasUnsyncedWrites = false
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64
     private var logBytesAtCheckpoint = 0
     private(set) var times: RevisionTimes
 
-    /// `revision` is the one that the store has.
+    /// `revision` is the one that the store has. `durable` gets the applied index after each checkpoint. Both callbacks
+    /// run on the event loop.
     init(
         _ store: StateStore, at revision: Revision, _ eventLoop: any EventLoop, checkpointMilliseconds: Int64,
         syncs: DurationHistogram,
@@ -56,22 +57,22 @@ final class StateWriter: @unchecked Sendable {
 
     /// Writes the next changes when the thread is free and enough have gathered. A checkpoint that is due goes first:
     /// under load there is always something to write.
-    func offer(_ core: inout ReplicaCore) {
+    func writeIfDue(_ core: inout ReplicaCore) {
         times.note(core.state.revision, at: Clock.unixMilliseconds())
         guard !isBusy else { return }
         let now = Clock.milliseconds()
-        if isDirty, isCheckpointDue(now, core.raft.logBytes) {
-            isDirty = false
+        if hasUnsyncedWrites, isCheckpointDue(now, core.raft.logBytes) {
+            hasUnsyncedWrites = false
             lastCheckpoint = now
             logBytesAtCheckpoint = core.raft.logBytes
             run(isCheckpoint: true) { [syncs] store throws(DiskError) in
-                let began = Clock.seconds()
+                let startTime = Clock.seconds()
                 let index = try store.checkpointIfRoom()
-                if index != nil { syncs.observe(Clock.seconds() - began) }
+                if index != nil { syncs.observe(Clock.seconds() - startTime) }
                 return index
             }
         } else if isBatchDue(now, core), let changes = changes(of: &core) {
-            isDirty = true
+            hasUnsyncedWrites = true
             lastWrite = now
             run { [self] store throws(DiskError) in
                 try writeRetrying(changes)
@@ -94,6 +95,7 @@ final class StateWriter: @unchecked Sendable {
             || core.state.unsavedBytes >= Self.batchBytesMax
     }
 
+    /// Runs `body` on the writing thread. `body` returns the index that has become durable, if any.
     private func run(
         isCheckpoint: Bool = false, _ body: @escaping @Sendable (StateStore) throws(DiskError) -> LogIndex?
     ) {
@@ -107,7 +109,7 @@ final class StateWriter: @unchecked Sendable {
                 case .success(let index):
                     if let index { durable(index) }
                     // The checkpoint was skipped because the disk is full, so it must be tried again later.
-                    if isCheckpoint, index == nil { isDirty = true }
+                    if isCheckpoint, index == nil { hasUnsyncedWrites = true }
                 case .failure(let error): if !isEnding.load(ordering: .relaxed) { failed(error) }
                 }
             }
@@ -117,7 +119,7 @@ final class StateWriter: @unchecked Sendable {
     /// Writes the changes, and retries while the disk is full. Meanwhile the replica keeps serving from memory.
     private func writeRetrying(_ changes: StateChanges) throws(DiskError) {
         try store.write(changes) {
-            usleep(100_000)
+            usleep(100_000)  // 100 ms
             return !isEnding.load(ordering: .relaxed)
         }
     }
@@ -144,6 +146,6 @@ final class StateWriter: @unchecked Sendable {
                 }
             }
         }
-        return thread.end(within: ReplicaLoop.endSeconds)
+        return thread.end(within: ReplicaLoop.shutdownSeconds)
     }
 }

@@ -11,7 +11,7 @@ package struct StoreIdentity: Hashable, Sendable {
     package static let fileName = "identity"
     /// The name while the directory's data is not complete.
     package static let pendingFileName = "identity.pending"
-    private static let heading = "tern store identity 1"
+    private static let header = "tern store identity 1"
     private static let bytesMax = 4096
     package var cluster: UInt64
     package var member: PeerID
@@ -46,7 +46,8 @@ package struct StoreIdentity: Hashable, Sendable {
         let lines = String(decoding: bytes[..<count], as: UTF8.self).split(separator: "\n").map {
             $0.split(separator: " ").map(String.init)
         }
-        guard lines.count >= 3, lines.count <= 4 + Self.supersedesMax, lines[0].joined(separator: " ") == Self.heading,
+        // The lines are: the header, "cluster ID", "member ID", optionally "role witness", and any "supersedes ID".
+        guard lines.count >= 3, lines.count <= 4 + Self.supersedesMax, lines[0].joined(separator: " ") == Self.header,
             lines[1].count == 2,
             lines[2].count == 2, lines[1][0] == "cluster", lines[2][0] == "member",
             let cluster = UInt64(lines[1][1], radix: 16), let member = UInt64(lines[2][1], radix: 16)
@@ -76,11 +77,11 @@ package struct StoreIdentity: Hashable, Sendable {
     /// is refused at startup until both data and identity are complete. Without `making`, an interrupted write leaves
     /// the directory as it was.
     package func write(to directory: String, making: (() throws -> Void)? = nil) throws {
-        let old = supersedes.map { "\nsupersedes \(String($0, radix: 16))" }.joined()
+        let supersededText = supersedes.map { "\nsupersedes \(String($0, radix: 16))" }.joined()
         let text = """
-            \(Self.heading)
+            \(Self.header)
             cluster \(String(cluster, radix: 16))
-            member \(String(member.rawValue, radix: 16))\(isWitness ? "\nrole witness" : "")\(old)
+            member \(String(member.rawValue, radix: 16))\(isWitness ? "\nrole witness" : "")\(supersededText)
 
             """
         let path = "\(directory)/\(Self.fileName)"

@@ -50,7 +50,7 @@ package struct NewStore: Sendable {
         _ = try DataDirectory(directory)
         let identity = StoreIdentity(cluster: cluster, member: me, isWitness: isWitness, supersedes: supersedes)
         try identity.write(to: directory) {
-            try ReplicaDisk.begin(
+            try ReplicaDisk.create(
                 directory, isWitness ? machine.withoutKeys : machine, configuration, cluster: cluster)
         }
     }

@@ -38,7 +38,7 @@ package enum SupersededMark {
     package static let fileName = "superseded"
 
     /// Throws when this data belongs to a replaced cluster.
-    static func refuse(_ directory: String) throws(ConfigurationError) {
+    static func throwIfPresent(_ directory: String) throws(ConfigurationError) {
         guard access("\(directory)/\(fileName)", F_OK) == 0 else { return }
         throw ConfigurationError(
             """

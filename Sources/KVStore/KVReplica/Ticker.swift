@@ -7,8 +7,8 @@ package final class Ticker: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let wait: () -> TimeAmount
     private let tick: () -> Void
-    private var next: Scheduled<Void>?
-    private var number: UInt64 = 0
+    private var scheduledTick: Scheduled<Void>?
+    private var generation: UInt64 = 0
     private var isStopped = false
 
     package init(_ eventLoop: any EventLoop, wait: @escaping () -> TimeAmount, tick: @escaping () -> Void) {
@@ -20,20 +20,20 @@ package final class Ticker: @unchecked Sendable {
     /// Cancels the scheduled tick, and schedules a new one after the interval that `wait` returns.
     package func restart() {
         guard !isStopped else { return }
-        next?.cancel()
-        number += 1
-        let mine = number
-        next = eventLoop.scheduleTask(in: wait()) { [self] in
-            guard mine == number else { return }
+        scheduledTick?.cancel()
+        generation += 1
+        let scheduledGeneration = generation
+        scheduledTick = eventLoop.scheduleTask(in: wait()) { [self] in
+            guard scheduledGeneration == generation else { return }
             tick()
-            if mine == number { restart() }
+            if scheduledGeneration == generation { restart() }
         }
     }
 
     package func stop() {
         isStopped = true
-        number += 1
-        next?.cancel()
-        next = nil
+        generation += 1
+        scheduledTick?.cancel()
+        scheduledTick = nil
     }
 }

@@ -39,7 +39,7 @@ final class WorkerThread: Sendable {
 
     /// The niceness of the threads that heartbeats, votes and acknowledgements depend on. It gives them priority over
     /// the process's many other threads.
-    static let urgent: Int32 = -10
+    static let urgentNiceness: Int32 = -10
 
     /// Sets the name that tools show for the current thread; otherwise they show that of its creator.
     private static func setName(_ name: String) {
@@ -52,9 +52,9 @@ final class WorkerThread: Sendable {
     /// Sets the niceness of the calling thread (ID 0 on Linux). Threads that it creates start with niceness 0. A
     /// failure is harmless.
     static func setNiceness(_ niceness: Int32) {
-        let resetsOnFork: Int32 = 0x4000_0000
-        var usual = sched_param()
-        if sched_setscheduler(0, SCHED_OTHER | resetsOnFork, &usual) != 0, niceness < 0 { return }
+        let resetsOnFork: Int32 = 0x4000_0000  // SCHED_RESET_ON_FORK
+        var parameters = sched_param()
+        if sched_setscheduler(0, SCHED_OTHER | resetsOnFork, &parameters) != 0, niceness < 0 { return }
         _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
     }
 
@@ -110,8 +110,8 @@ final class Semaphore: @unchecked Sendable {
     /// Waits for a signal. Returns false on timeout.
     func wait(seconds: Int) -> Bool {
         let end = Clock.now()
-        var until = timespec(tv_sec: Int(end / 1_000_000_000) + seconds, tv_nsec: Int(end % 1_000_000_000))
-        while sem_timedwait(handle, &until) != 0 { if errno != EINTR { return false } }
+        var deadline = timespec(tv_sec: Int(end / 1_000_000_000) + seconds, tv_nsec: Int(end % 1_000_000_000))
+        while sem_timedwait(handle, &deadline) != 0 { if errno != EINTR { return false } }
         return true
     }
 }

@@ -10,11 +10,11 @@ package final class GRPCCall: Sendable {
 
     private struct State {
         var messages: [[UInt8]] = []
-        var head = 0
-        var bytes = 0
+        var readIndex = 0
+        var bufferedBytes = 0
         var end: Result<Void, GRPCStatus>?
         var waiter: CheckedContinuation<Outcome, Never>?
-        var port: (any GRPCCallPort)?
+        var transport: (any GRPCClientTransport)?
         var outbox: [GRPCOutgoing] = []
         var deadline: Scheduled<Void>?
     }
@@ -45,7 +45,7 @@ package final class GRPCCall: Sendable {
     package func next() async throws(GRPCStatus) -> [UInt8]? {
         let outcome = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                if let now = take(orWait: continuation) { continuation.resume(returning: now) }
+                if let outcome = take(orWait: continuation) { continuation.resume(returning: outcome) }
             }
         } onCancel: {
             self.cancel()
@@ -54,39 +54,39 @@ package final class GRPCCall: Sendable {
     }
 
     private func take(orWait continuation: CheckedContinuation<Outcome, Never>) -> Outcome? {
-        let (outcome, port) = state.withLock { state -> (Outcome?, (any GRPCCallPort)?) in
-            if state.head < state.messages.count {
-                let message = state.messages[state.head]
-                state.head += 1
-                let wasFull = state.bytes >= bytesMax
-                state.bytes -= message.count
-                if state.head == state.messages.count { (state.messages, state.head) = ([], 0) }
-                return (.success(message), wasFull && state.bytes < bytesMax ? state.port : nil)
+        let (outcome, transport) = state.withLock { state -> (Outcome?, (any GRPCClientTransport)?) in
+            if state.readIndex < state.messages.count {
+                let message = state.messages[state.readIndex]
+                state.readIndex += 1
+                let wasFull = state.bufferedBytes >= bytesMax
+                state.bufferedBytes -= message.count
+                if state.readIndex == state.messages.count { (state.messages, state.readIndex) = ([], 0) }
+                return (.success(message), wasFull && state.bufferedBytes < bytesMax ? state.transport : nil)
             }
             if let end = state.end { return (end.map { nil }, nil) }
             precondition(state.waiter == nil, "a GRPCCall has one reader")
             state.waiter = continuation
             return (nil, nil)
         }
-        port?.wantsMore()
+        transport?.resumeReading()
         return outcome
     }
 
     private func post(_ outgoing: GRPCOutgoing) {
-        let port = state.withLock { state -> (any GRPCCallPort)? in
+        let transport = state.withLock { state -> (any GRPCClientTransport)? in
             guard state.end == nil else { return nil }
-            if state.port == nil { state.outbox.append(outgoing) }
-            return state.port
+            if state.transport == nil { state.outbox.append(outgoing) }
+            return state.transport
         }
-        port?.send(outgoing)
+        transport?.send(outgoing)
     }
 
     func setDeadline(_ task: Scheduled<Void>) {
-        let isLate = state.withLock { state -> Bool in
+        let hasEnded = state.withLock { state -> Bool in
             if state.end == nil { state.deadline = task }
             return state.end != nil
         }
-        if isLate { task.cancel() }
+        if hasEnded { task.cancel() }
     }
 }
 
@@ -96,30 +96,30 @@ enum GRPCOutgoing: Sendable {
 }
 
 /// The interface through which a call drives its stream. It may be called from any thread.
-protocol GRPCCallPort: Sendable {
+protocol GRPCClientTransport: Sendable {
     func send(_ outgoing: GRPCOutgoing)
-    func wantsMore()
+    func resumeReading()
     func cancel()
 }
 
 // Called by the connection.
 extension GRPCCall {
-    var isOver: Bool { state.withLock { $0.end != nil } }
-    var hasRoom: Bool { state.withLock { $0.bytes < bytesMax } }
+    var isEnded: Bool { state.withLock { $0.end != nil } }
+    var hasBufferSpace: Bool { state.withLock { $0.bufferedBytes < bytesMax } }
 
     /// Connects the call to its open stream, and sends the queued messages. Meanwhile messages from other threads keep
     /// queueing, so that the end of a request cannot overtake an earlier message.
-    func attach(_ port: any GRPCCallPort) {
+    func attach(_ transport: any GRPCClientTransport) {
         while true {
-            let (batch, isOver) = state.withLock { state -> ([GRPCOutgoing], Bool) in
+            let (batch, isEnded) = state.withLock { state -> ([GRPCOutgoing], Bool) in
                 guard state.end == nil else { return ([], true) }
-                if state.outbox.isEmpty { state.port = port }
+                if state.outbox.isEmpty { state.transport = transport }
                 defer { state.outbox = [] }
                 return (state.outbox, false)
             }
-            if isOver { return port.cancel() }
+            if isEnded { return transport.cancel() }
             if batch.isEmpty { return }
-            for outgoing in batch { port.send(outgoing) }
+            for outgoing in batch { transport.send(outgoing) }
         }
     }
 
@@ -131,7 +131,7 @@ extension GRPCCall {
                 return waiter
             }
             state.messages.append(message)
-            state.bytes += message.count
+            state.bufferedBytes += message.count
             return nil
         }
         waiter?.resume(returning: .success(message))
@@ -143,17 +143,17 @@ extension GRPCCall {
 
     /// Ends the call if it has not ended yet, and returns its open stream. A stream that opens later sees that the call
     /// is over.
-    private func end(_ outcome: Result<Void, GRPCStatus>) -> (any GRPCCallPort)? {
+    private func end(_ outcome: Result<Void, GRPCStatus>) -> (any GRPCClientTransport)? {
         let ended = state.withLock { state -> State? in
             guard state.end == nil else { return nil }
-            let before = state
+            let previous = state
             state.end = outcome
-            (state.port, state.waiter, state.deadline) = (nil, nil, nil)
+            (state.transport, state.waiter, state.deadline) = (nil, nil, nil)
             state.outbox = []
-            return before
+            return previous
         }
         ended?.deadline?.cancel()
         ended?.waiter?.resume(returning: outcome.map { nil })
-        return ended?.port
+        return ended?.transport
     }
 }

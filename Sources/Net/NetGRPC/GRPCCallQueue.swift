@@ -10,16 +10,16 @@ final class GRPCCallQueue: ChannelInboundHandler {
     typealias Open = @Sendable (GRPCCall) -> EventLoopFuture<Void>
 
     /// The limit on concurrent streams until the server sends its own. NIOHTTP2 starts with the same value.
-    private static let streamsMaxAtFirst = 100
+    private static let initialStreamsMax = 100
 
-    private var streamsMax = GRPCCallQueue.streamsMaxAtFirst
-    private var streams = 0
+    private var streamsMax = GRPCCallQueue.initialStreamsMax
+    private var openStreams = 0
     private var waiting = CircularBuffer<(call: GRPCCall, open: Open)>()
-    private var isOver = false
+    private var isEnded = false
     private var isOpening = false
 
-    func enter(_ call: GRPCCall, _ open: @escaping Open) {
-        if isOver { return refuse(call) }
+    func enqueue(_ call: GRPCCall, _ open: @escaping Open) {
+        if isEnded { return refuse(call) }
         waiting.append((call, open))
         openNext()
     }
@@ -30,12 +30,12 @@ final class GRPCCallQueue: ChannelInboundHandler {
         if isOpening { return }
         isOpening = true
         defer { isOpening = false }
-        while streams < streamsMax, let next = waiting.popFirst() {
+        while openStreams < streamsMax, let next = waiting.popFirst() {
             // Skips a call that has timed out or was cancelled while it waited.
-            if next.call.isOver { continue }
-            streams += 1
+            if next.call.isEnded { continue }
+            openStreams += 1
             next.open(next.call).assumeIsolated().whenComplete { _ in
-                self.streams -= 1
+                self.openStreams -= 1
                 self.openNext()
             }
         }
@@ -46,10 +46,10 @@ final class GRPCCallQueue: ChannelInboundHandler {
     }
 
     private func refuseAll() {
-        isOver = true
-        let left = waiting
+        isEnded = true
+        let remaining = waiting
         waiting.removeAll()
-        for (call, _) in left { refuse(call) }
+        for (call, _) in remaining { refuse(call) }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -31,22 +31,22 @@ package final class GRPCChannel: Sendable {
     ) async throws(GRPCStatus) -> [UInt8] {
         let timeout = timeout ?? configuration.callTimeout
         do {
-            return try await once(path, message, metadata, timeout)
+            return try await attemptUnary(path, message, metadata, timeout)
         } catch  where !error.mayHaveRun && error.code == .unavailable {
-            return try await once(path, message, metadata, timeout)
+            return try await attemptUnary(path, message, metadata, timeout)
         }
     }
 
-    private func once(
+    private func attemptUnary(
         _ path: String, _ message: [UInt8], _ metadata: GRPCMetadata, _ timeout: TimeAmount
     ) async throws(GRPCStatus) -> [UInt8] {
         let call = try await serverStream(path, message, metadata: metadata, timeout: timeout)
-        guard let answer = try await call.next() else { throw GRPCStatus(.internal, "the server sent no message") }
+        guard let response = try await call.next() else { throw GRPCStatus(.internal, "the server sent no message") }
         guard try await call.next() == nil else {
             call.cancel()
             throw GRPCStatus(.internal, "the server sent more than one message")
         }
-        return answer
+        return response
     }
 
     /// One request, a stream of responses.
@@ -63,7 +63,7 @@ package final class GRPCChannel: Sendable {
     package func open(
         _ path: String, metadata: GRPCMetadata = [], timeout: TimeAmount? = nil
     ) async throws(GRPCStatus) -> GRPCCall {
-        let connection = try await ready()
+        let connection = try await readyConnection()
         let call = GRPCCall(
             path: path, metadata: metadata, timeout: timeout, bytesMax: configuration.receiveBufferBytesMax)
         if let timeout {
@@ -95,16 +95,16 @@ package final class GRPCChannel: Sendable {
         return fields
     }
 
-    private func ready() async throws(GRPCStatus) -> GRPCClientConnection {
-        let (usable, pending) = try state()
+    private func readyConnection() async throws(GRPCStatus) -> GRPCClientConnection {
+        let (usable, pending) = try connectionOrDial()
         if let usable { return usable }
         guard let pending else { throw GRPCStatus(.unavailable, "no connection", mayHaveRun: false) }
         do {
-            let made = try await pending.get()
+            let dialed = try await pending.get()
             connection.withLock { connection in
-                if case .dialing(let current) = connection, current === pending { connection = .ready(made) }
+                if case .dialing(let current) = connection, current === pending { connection = .ready(dialed) }
             }
-            return made
+            return dialed
         } catch {
             connection.withLock { connection in
                 if case .dialing(let current) = connection, current === pending { connection = .none }
@@ -114,7 +114,8 @@ package final class GRPCChannel: Sendable {
         }
     }
 
-    private func state() throws(GRPCStatus) -> (GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?) {
+    /// Returns either the usable connection or the dial in progress, which it starts if necessary.
+    private func connectionOrDial() throws(GRPCStatus) -> (GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?) {
         let (usable, pending, isClosed) = connection.withLock {
             connection -> (GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?, Bool) in
             switch connection {
@@ -133,11 +134,11 @@ package final class GRPCChannel: Sendable {
 
     /// Closes the connection; calls in flight fail with `.unavailable`.
     package func close() async {
-        let last = connection.withLock { connection in
+        let previous = connection.withLock { connection in
             defer { connection = .closed }
             return connection
         }
-        switch last {
+        switch previous {
         case .ready(let live): live.channel.close(promise: nil)
         case .dialing(let future): future.whenSuccess { $0.channel.close(promise: nil) }
         case .none, .closed: break

@@ -23,6 +23,7 @@ final class GRPCClientConnection: Sendable {
     }
 
     var isUsable: Bool { channel.isActive && !retired.load(ordering: .acquiring) }
+    /// Takes the connection out of use for new calls. It closes when its open calls have ended.
     func retire() { retired.store(true, ordering: .releasing) }
 
     /// Dials; completes on the event loop.
@@ -43,7 +44,7 @@ final class GRPCClientConnection: Sendable {
                 // result is reported afterwards.
                 guard let (settings, host) = tls else { return try install(on: channel, configuration) }
                 try channel.pipeline.syncOperations.addHandler(try settings.makeHandler(host: host, alpn: ["h2"]))
-                try channel.pipeline.syncOperations.addHandler(Negotiation(ready, configuration))
+                try channel.pipeline.syncOperations.addHandler(TLSHandshakeHandler(ready, configuration))
             }
         }
         let isSecure = tls != nil
@@ -53,12 +54,12 @@ final class GRPCClientConnection: Sendable {
             case .success(let channel):
                 // Takes the connection from the channel that won, because a name with several addresses gets one
                 // channel per attempt.
-                if !isSecure { ready.completeWith(Result { try installed(on: channel) }) }
-                let late = loop.scheduleTask(in: configuration.connectTimeout) {
+                if !isSecure { ready.completeWith(Result { try installedConnection(on: channel) }) }
+                let timeoutTask = loop.scheduleTask(in: configuration.connectTimeout) {
                     ready.fail(GRPCStatus(.unavailable, "TLS handshake timed out"))
                 }
                 ready.futureResult.whenComplete { result in
-                    late.cancel()
+                    timeoutTask.cancel()
                     if case .failure = result { channel.close(promise: nil) }
                 }
             }
@@ -73,6 +74,7 @@ final class GRPCClientConnection: Sendable {
         }
     }
 
+    /// Adds the handlers for HTTP/2, the call queue and pings. `installedConnection` then returns the connection.
     fileprivate static func install(
         on channel: any Channel, _ configuration: GRPCChannelConfiguration
     ) throws {
@@ -88,40 +90,41 @@ final class GRPCClientConnection: Sendable {
         try pipeline.addHandler(GRPCPinger(connection: connection, configuration: configuration))
     }
 
-    fileprivate static func installed(on channel: any Channel) throws -> GRPCClientConnection {
+    fileprivate static func installedConnection(on channel: any Channel) throws -> GRPCClientConnection {
         try channel.pipeline.syncOperations.handler(type: GRPCPinger.self).connection
     }
 
     /// Opens a stream for the call as soon as the server's stream limit allows. If that fails, the call's status says
     /// that the server has not seen the request.
-    func open(_ call: GRPCCall, _ make: @escaping @Sendable () -> GRPCClientStreamHandler) {
-        channel.eventLoop.execute { self.queue.value.enter(call) { self.openStream($0, make) } }
+    func open(_ call: GRPCCall, _ makeHandler: @escaping @Sendable () -> GRPCClientStreamHandler) {
+        channel.eventLoop.execute { self.queue.value.enqueue(call) { self.openStream($0, makeHandler) } }
     }
 
     /// Opens the call's stream. The returned future completes when the stream is closed or could not be opened.
     private func openStream(
-        _ call: GRPCCall, _ make: @escaping @Sendable () -> GRPCClientStreamHandler
+        _ call: GRPCCall, _ makeHandler: @escaping @Sendable () -> GRPCClientStreamHandler
     ) -> EventLoopFuture<Void> {
-        let over = channel.eventLoop.makePromise(of: Void.self)
+        let closed = channel.eventLoop.makePromise(of: Void.self)
         let opened = channel.eventLoop.makePromise(of: (any Channel).self)
         multiplexer.createStreamChannel(promise: opened) { stream in
-            stream.eventLoop.makeCompletedFuture { try stream.pipeline.syncOperations.addHandler(make()) }
+            stream.eventLoop.makeCompletedFuture { try stream.pipeline.syncOperations.addHandler(makeHandler()) }
         }
         opened.futureResult.whenFailure { error in
             call.ended(.failure(GRPCStatus(.unavailable, "opening a stream: \(error)", mayHaveRun: false)))
-            over.succeed()
+            closed.succeed()
         }
         opened.futureResult.whenSuccess { stream in
-            self.channel.pipeline.fireUserInboundEventTriggered(GRPCPinger.Opened())
+            self.channel.pipeline.fireUserInboundEventTriggered(GRPCPinger.StreamOpened())
             stream.closeFuture.whenComplete { _ in
-                self.channel.pipeline.fireUserInboundEventTriggered(GRPCPinger.Closed())
-                over.succeed()
+                self.channel.pipeline.fireUserInboundEventTriggered(GRPCPinger.StreamClosed())
+                closed.succeed()
             }
         }
-        return over.futureResult
+        return closed.futureResult
     }
 
-    private final class Negotiation: ChannelInboundHandler, RemovableChannelHandler {
+    /// Waits for the TLS handshake, and then sets up HTTP/2 and completes `ready`.
+    private final class TLSHandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         typealias InboundIn = NIOAny
         private let ready: EventLoopPromise<GRPCClientConnection>
         private let configuration: GRPCChannelConfiguration
@@ -140,7 +143,7 @@ final class GRPCClientConnection: Sendable {
             }
             do {
                 try GRPCClientConnection.install(on: context.channel, configuration)
-                ready.succeed(try GRPCClientConnection.installed(on: context.channel))
+                ready.succeed(try GRPCClientConnection.installedConnection(on: context.channel))
                 context.pipeline.syncOperations.removeHandler(self, promise: nil)
             } catch {
                 ready.fail(error)
@@ -186,17 +189,17 @@ func grpcHTTP2Settings(
 
 /// Pings while calls are open, and closes the connection when no answer comes.
 final class GRPCPinger: ChannelInboundHandler {
-    struct Opened: Sendable {}
-    struct Closed: Sendable {}
+    struct StreamOpened: Sendable {}
+    struct StreamClosed: Sendable {}
 
     typealias InboundIn = HTTP2Frame
     typealias OutboundOut = HTTP2Frame
 
     let connection: GRPCClientConnection
     private let configuration: GRPCChannelConfiguration
-    private var streams = 0
-    private var awaitsAnswer = false
-    private var task: Scheduled<Void>?
+    private var openStreams = 0
+    private var awaitsPingAck = false
+    private var timer: Scheduled<Void>?
 
     init(connection: GRPCClientConnection, configuration: GRPCChannelConfiguration) {
         self.connection = connection
@@ -205,25 +208,25 @@ final class GRPCPinger: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
-        case is Opened:
-            streams += 1
-            if task == nil, let interval = configuration.pingInterval { schedule(context, interval) }
-        case is Closed:
-            streams -= 1
-            if streams == 0 && !connection.isUsable { context.close(promise: nil) }
+        case is StreamOpened:
+            openStreams += 1
+            if timer == nil, let interval = configuration.pingInterval { schedule(context, interval) }
+        case is StreamClosed:
+            openStreams -= 1
+            if openStreams == 0 && !connection.isUsable { context.close(promise: nil) }
         default: context.fireUserInboundEventTriggered(event)
         }
     }
 
     private func schedule(_ context: ChannelHandlerContext, _ time: TimeAmount) {
-        task = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [weak self] in self?.due(context) }
+        timer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [weak self] in self?.timerFired(context) }
     }
 
-    private func due(_ context: ChannelHandlerContext) {
-        task = nil
-        if awaitsAnswer { return closeAtOnce(context) }
-        guard streams > 0 else { return }
-        awaitsAnswer = true
+    private func timerFired(_ context: ChannelHandlerContext) {
+        timer = nil
+        if awaitsPingAck { return closeAtOnce(context) }
+        guard openStreams > 0 else { return }
+        awaitsPingAck = true
         let frame = HTTP2Frame(streamID: .rootStream, payload: .ping(HTTP2PingData(withInteger: 7), ack: false))
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
         schedule(context, configuration.pingTimeout)
@@ -242,19 +245,19 @@ final class GRPCPinger: ChannelInboundHandler {
         switch unwrapInboundIn(data).payload {
         case .goAway:
             connection.retire()
-            if streams == 0 { context.close(promise: nil) }
+            if openStreams == 0 { context.close(promise: nil) }
         case .ping(_, let ack) where ack:
-            awaitsAnswer = false
-            task?.cancel()
-            task = nil
-            if streams > 0, let interval = configuration.pingInterval { schedule(context, interval) }
+            awaitsPingAck = false
+            timer?.cancel()
+            timer = nil
+            if openStreams > 0, let interval = configuration.pingInterval { schedule(context, interval) }
         default: break
         }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         connection.retire()
-        task?.cancel()
+        timer?.cancel()
         context.fireChannelInactive()
     }
 

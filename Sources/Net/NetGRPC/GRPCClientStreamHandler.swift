@@ -12,9 +12,9 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
     private let call: GRPCCall
     private let headers: HPACKHeaders
     private var decoder: GRPCMessageDecoder
-    private var isOver = false
-    private var hasHead = false
-    private var hasHeldRead = false
+    private var isEnded = false
+    private var hasReceivedHeaders = false
+    private var hasDeferredRead = false
     private var hasSentEnd = false
     private var context: ChannelHandlerContext?
 
@@ -28,21 +28,21 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         context.writeAndFlush(wrapOutboundOut(.headers(.init(headers: headers))), promise: nil)
-        call.attach(Port(handler: NIOLoopBound(self, eventLoop: context.eventLoop), eventLoop: context.eventLoop))
+        call.attach(Transport(handler: NIOLoopBound(self, eventLoop: context.eventLoop), eventLoop: context.eventLoop))
         context.fireChannelActive()
     }
 
-    private struct Port: GRPCCallPort {
+    private struct Transport: GRPCClientTransport {
         let handler: NIOLoopBound<GRPCClientStreamHandler>
         let eventLoop: any EventLoop
 
         func send(_ outgoing: GRPCOutgoing) { eventLoop.execute { handler.value.send(outgoing) } }
-        func wantsMore() { eventLoop.execute { handler.value.readIfNeeded() } }
+        func resumeReading() { eventLoop.execute { handler.value.readIfNeeded() } }
         func cancel() { eventLoop.execute { handler.value.cancel() } }
     }
 
     private func send(_ outgoing: GRPCOutgoing) {
-        guard let context, !hasSentEnd, !isOver else { return }
+        guard let context, !hasSentEnd, !isEnded else { return }
         switch outgoing {
         case .message(let message):
             context.writeAndFlush(wrapOutboundOut(.data(.init(data: .byteBuffer(grpcFrame(message))))), promise: nil)
@@ -54,34 +54,34 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
     }
 
     private func cancel() {
-        isOver = true
+        isEnded = true
         context?.close(promise: nil)
     }
 
     func read(context: ChannelHandlerContext) {
-        if call.hasRoom || isOver { context.read() } else { hasHeldRead = true }
+        if call.hasBufferSpace || isEnded { context.read() } else { hasDeferredRead = true }
     }
 
     private func readIfNeeded() {
-        guard hasHeldRead, let context else { return }
-        hasHeldRead = false
+        guard hasDeferredRead, let context else { return }
+        hasDeferredRead = false
         context.read()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isOver else { return }
+        guard !isEnded else { return }
         switch unwrapInboundIn(data) {
         case .headers(let frame): received(frame.headers, isLast: frame.endStream)
         case .data(let frame):
             guard case .byteBuffer(let bytes) = frame.data else { return }
             decoder.feed(bytes)
-            deliver()
+            deliverMessages()
             if frame.endStream { end(GRPCStatus(.unknown, "the stream ended without a status")) }
         default: break
         }
     }
 
-    private func deliver() {
+    private func deliverMessages() {
         do throws(GRPCStatus) {
             while let message = try decoder.next() { call.received(message) }
         } catch {
@@ -91,16 +91,16 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
     }
 
     private func received(_ fields: HPACKHeaders, isLast: Bool) {
-        if !hasHead {
-            hasHead = true
+        if !hasReceivedHeaders {
+            hasReceivedHeaders = true
             let status = fields.first(name: ":status") ?? ""
-            if status != "200" { return end(GRPCStatus(httpCode(status), "unexpected HTTP status \(status)")) }
+            if status != "200" { return end(GRPCStatus(grpcCode(status), "unexpected HTTP status \(status)")) }
         }
         if let status = readStatus(fields) { return end(status) }
         if isLast { end(GRPCStatus(.unknown, "the stream ended without a status")) }
     }
 
-    private func httpCode(_ status: String) -> GRPCCode {
+    private func grpcCode(_ status: String) -> GRPCCode {
         switch status {
         case "400": .internal
         case "401": .unauthenticated
@@ -112,8 +112,8 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
     }
 
     private func end(_ status: GRPCStatus) {
-        guard !isOver else { return }
-        isOver = true
+        guard !isEnded else { return }
+        isEnded = true
         call.ended(status.code == .ok ? .success(()) : .failure(status))
         // Resets the stream if the request is still open, because the server has finished the call.
         if !hasSentEnd { context?.close(promise: nil) }

@@ -4,6 +4,9 @@ import NIOCore
 import NetHTTP2
 import NIOHPACK
 
+/// The size of a message's prefix: a one-byte compression flag and a four-byte length.
+private var prefixBytes: Int { 5 }
+
 /// Takes message frames out of a byte stream.
 package struct GRPCMessageDecoder {
     let messageBytesMax: Int
@@ -21,16 +24,16 @@ package struct GRPCMessageDecoder {
     var isMidMessage: Bool { input.readableBytes > 0 }
 
     package mutating func next() throws(GRPCStatus) -> [UInt8]? {
-        guard let flag: UInt8 = input.getInteger(at: input.readerIndex),
+        guard let compressedFlag: UInt8 = input.getInteger(at: input.readerIndex),
             let length: UInt32 = input.getInteger(at: input.readerIndex + 1)
         else { return nil }
-        guard flag == 0 else { throw GRPCStatus(.unimplemented, "compressed messages are not supported") }
+        guard compressedFlag == 0 else { throw GRPCStatus(.unimplemented, "compressed messages are not supported") }
         guard Int(length) <= messageBytesMax else {
             throw GRPCStatus(
                 .resourceExhausted, "grpc: received message larger than max (\(length) vs. \(messageBytesMax))")
         }
-        guard input.readableBytes >= 5 + Int(length) else { return nil }
-        input.moveReaderIndex(forwardBy: 5)
+        guard input.readableBytes >= prefixBytes + Int(length) else { return nil }
+        input.moveReaderIndex(forwardBy: prefixBytes)
         defer { if input.readableBytes == 0 { input = ByteBuffer() } }
         return input.readBytes(length: Int(length))
     }
@@ -39,7 +42,7 @@ package struct GRPCMessageDecoder {
 /// One message with its prefix.
 func grpcFrame(_ message: [UInt8]) -> ByteBuffer {
     var frame = ByteBuffer()
-    frame.reserveCapacity(message.count + 5)
+    frame.reserveCapacity(message.count + prefixBytes)
     frame.writeInteger(UInt8(0))
     frame.writeInteger(UInt32(clamping: message.count))
     frame.writeBytes(message)
@@ -50,23 +53,23 @@ func grpcFrame(_ message: [UInt8]) -> ByteBuffer {
 func readStatus(_ fields: HPACKHeaders) -> GRPCStatus? {
     guard let text = fields.first(name: "grpc-status") else { return nil }
     let code = Int(text).flatMap { GRPCCode(rawValue: $0) } ?? .unknown
-    return GRPCStatus(code, decodeMessage(fields.first(name: "grpc-message") ?? ""))
+    return GRPCStatus(code, percentDecode(fields.first(name: "grpc-message") ?? ""))
 }
 
 /// Percent-decodes a `grpc-message`; broken escapes stay as they are.
-func decodeMessage(_ text: String) -> String {
+func percentDecode(_ text: String) -> String {
     let bytes = Array(text.utf8)
     var decoded: [UInt8] = []
-    var at = 0
-    while at < bytes.count {
-        if bytes[at] == UInt8(ascii: "%"), at + 2 < bytes.count, let high = hexDigit(bytes[at + 1]),
-            let low = hexDigit(bytes[at + 2])
+    var index = 0
+    while index < bytes.count {
+        if bytes[index] == UInt8(ascii: "%"), index + 2 < bytes.count, let high = hexDigit(bytes[index + 1]),
+            let low = hexDigit(bytes[index + 2])
         {
             decoded.append(high << 4 | low)
-            at += 3
+            index += 3
         } else {
-            decoded.append(bytes[at])
-            at += 1
+            decoded.append(bytes[index])
+            index += 1
         }
     }
     return String(decoding: decoded, as: UTF8.self)
@@ -77,13 +80,14 @@ extension GRPCStatus {
 
     /// The message, truncated so that the trailers fit into one frame. It can be long because it may quote client
     /// input.
-    var shortMessage: String {
+    var truncatedMessage: String {
         message.utf8.count <= Self.messageBytesMax
             ? message : String(decoding: message.utf8.prefix(Self.messageBytesMax), as: UTF8.self)
     }
 }
 
-func encodeMessage(_ text: String) -> String {
+/// Percent-encodes a `grpc-message`: every byte that is not printable ASCII, and `%` itself.
+func percentEncode(_ text: String) -> String {
     let digits = Array("0123456789ABCDEF".utf8)
     var encoded: [UInt8] = []
     for byte in text.utf8 {
@@ -98,9 +102,9 @@ func encodeMessage(_ text: String) -> String {
 
 private func hexDigit(_ byte: UInt8) -> UInt8? {
     switch byte {
-    case 0x30...0x39: byte - 0x30
-    case 0x41...0x46: byte - 0x37
-    case 0x61...0x66: byte - 0x57
+    case 0x30...0x39: byte - 0x30  // 0-9
+    case 0x41...0x46: byte - 0x41 + 10  // A-F
+    case 0x61...0x66: byte - 0x61 + 10  // a-f
     default: nil
     }
 }
@@ -117,6 +121,7 @@ func encodeTimeout(_ time: TimeAmount) -> String {
     return "99999999H"
 }
 
+/// Parses a `grpc-timeout` value; nil if it is malformed. A value that overflows becomes about 73 years.
 func decodeTimeout(_ text: String) -> TimeAmount? {
     let sizes: [Character: Int64] = [
         "n": 1, "u": 1_000, "m": 1_000_000, "S": 1_000_000_000, "M": 60_000_000_000, "H": 3_600_000_000_000

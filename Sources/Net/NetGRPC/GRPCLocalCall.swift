@@ -6,14 +6,14 @@ import NIOHPACK
 import NetPKI
 
 /// The client's side of a call. Confined to the event loop on which it is made.
-package final class GRPCLocalCall: GRPCCallCarrier {
+package final class GRPCLocalCall: GRPCServerTransport {
     package enum Answer { case message([UInt8]), end(GRPCStatus) }
 
     private var waiting = CircularBuffer<GRPCServerOutgoing>()
     private var call: GRPCServerCall?
     /// Whether `next` is running. The service may send more from within it, but the owner must get the older answer
     /// first.
-    private var isTaking = false
+    private var isInNext = false
     private let onAnswer: () -> Void
 
     /// `path`: `/package.Service/Method`. `onAnswer` is called when `next` may have something new; the owner then takes
@@ -39,12 +39,12 @@ package final class GRPCLocalCall: GRPCCallCarrier {
     /// Takes the next message or the final status; nil if nothing has arrived. Nothing follows the status.
     package func next() -> Answer? {
         guard let call, !waiting.isEmpty else { return nil }
-        isTaking = true
-        defer { isTaking = false }
+        isInNext = true
+        defer { isInNext = false }
         switch waiting.removeFirst() {
         case .message(let message):
             call.accepted(message.count)
-            return .message(message.whole)
+            return .message(message.serialized)
         case .finish(let status, _):
             cancel()
             return .end(status)
@@ -53,16 +53,16 @@ package final class GRPCLocalCall: GRPCCallCarrier {
 
     /// Ends the call, because the client is gone or has received everything. Further calls do nothing.
     package func cancel() {
-        let ended = call
+        let endedCall = call
         call = nil
         waiting = []
-        ended?.closed()
+        endedCall?.closed()
     }
 
     func perform(_ operations: [GRPCServerOutgoing]) {
         guard call != nil else { return }
         waiting.append(contentsOf: operations)
-        if !isTaking { onAnswer() }
+        if !isInNext { onAnswer() }
     }
 
     /// Ends the call for the service at once, because the owner may never read the end.
@@ -70,7 +70,7 @@ package final class GRPCLocalCall: GRPCCallCarrier {
         guard let call, !call.isClosed else { return }
         waiting = [.finish(GRPCStatus(.resourceExhausted, "the answer is not read"), [])]
         call.closed()
-        if !isTaking { onAnswer() }
+        if !isInNext { onAnswer() }
     }
 
     /// Does nothing, because `begin` passes the whole request at once.

@@ -36,7 +36,7 @@ package struct GRPCServerConfiguration: Sendable {
     /// responses are refused.
     package var waitingBytesMax = 256 << 20
     /// A finished call is reset if its client reads nothing of the remaining response for this long.
-    package var answerStall: TimeAmount = .seconds(30)
+    package var responseStallTimeout: TimeAmount = .seconds(30)
     package var controlFramesMax = 1_000_000
     /// Time for the TLS handshake, and on plain connections for the first bytes.
     package var handshakeTimeout: TimeAmount = .seconds(10)
@@ -50,7 +50,7 @@ package struct GRPCServerConfiguration: Sendable {
     package var plainBytesMax = 1 << 20
     /// Called for each refused connection with its address and the reason: failed handshakes, bytes that are not
     /// HTTP/2.
-    package var refused: @Sendable (_ address: String, _ why: String) -> Void = { _, _ in }
+    package var refused: @Sendable (_ address: String, _ reason: String) -> Void = { _, _ in }
     package typealias OtherProtocol = @Sendable (any Channel, ClientCertificate?) throws -> Void
 
     package init(address: Address, tls: ServerTLS? = nil) {
@@ -78,13 +78,13 @@ package final class GRPCServer: Sendable {
     private let service: any GRPCService
     private let group: any EventLoopGroup
     private let state = Mutex(State())
-    private let places: ConnectionPlaces
+    private let connectionLimiter: ConnectionPlaces
 
     package init(configuration: GRPCServerConfiguration, service: any GRPCService, group: any EventLoopGroup) {
         self.configuration = configuration
         self.service = service
         self.group = group
-        places = ConnectionPlaces(configuration.connectionsMax)
+        connectionLimiter = ConnectionPlaces(configuration.connectionsMax)
     }
 
     /// Binds and serves; returns the bound port (0 for a Unix socket).
@@ -102,7 +102,7 @@ package final class GRPCServer: Sendable {
         let listener: any Channel
         switch configuration.address {
         case .tcp(let host, let port):
-            listener = try await keepingAlive(bootstrap).childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(
+            listener = try await withKeepAlive(bootstrap).childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(
                 host: host, port: port
             ).get()
         case .unix(let path):
@@ -112,7 +112,7 @@ package final class GRPCServer: Sendable {
         return listener.localAddress?.port ?? 0
     }
 
-    private func keepingAlive(_ bootstrap: ServerBootstrap) -> ServerBootstrap {
+    private func withKeepAlive(_ bootstrap: ServerBootstrap) -> ServerBootstrap {
         bootstrap
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Self.keepAliveSeconds.idle)
@@ -122,8 +122,8 @@ package final class GRPCServer: Sendable {
 
     private func admit(_ channel: any Channel) -> Bool {
         let id = ObjectIdentifier(channel)
-        let hasPlace = places.admit(channel) { configuration.refused($0, "its host has too many connections") }
-        guard hasPlace else { return false }
+        let isWithinLimit = connectionLimiter.admit(channel) { configuration.refused($0, "its host has too many connections") }
+        guard isWithinLimit else { return false }
         let isAdmitted = state.withLock { state -> Bool in
             guard !state.isStopped else { return false }
             state.connections[id] = channel
@@ -136,18 +136,18 @@ package final class GRPCServer: Sendable {
     }
 
     private func configure(_ channel: any Channel) throws {
-        guard let tls = configuration.tls else { return try configurePlain(channel) }
+        guard let tls = configuration.tls else { return try configureWithoutTLS(channel) }
         let (handler, verdict) = tls.makeHandler()
         try channel.pipeline.syncOperations.addHandler(handler)
         try channel.pipeline.syncOperations.addHandler(
-            GRPCServerNegotiation(configuration) { [unowned handler] channel, negotiated in
+            ServerTLSHandshakeHandler(configuration) { [unowned handler] channel, negotiated in
                 tls.completeVerdict(verdict, handler)
                 if negotiated == "h2" { return try self.install(on: channel, certificate: verdict.certificate) }
                 try self.installOther(on: channel, certificate: verdict.certificate)
             })
     }
 
-    private func configurePlain(_ channel: any Channel) throws {
+    private func configureWithoutTLS(_ channel: any Channel) throws {
         guard configuration.otherProtocol != nil else { return try install(on: channel, certificate: nil) }
         try channel.pipeline.syncOperations.addHandler(
             PrefaceSniffer(timeout: configuration.handshakeTimeout) { channel, isHTTP2 in
@@ -181,10 +181,10 @@ package final class GRPCServer: Sendable {
         for channel in connections { channel.pipeline.fireUserInboundEventTriggered(GRPCServerConnection.Stopping()) }
         let deadline = NIODeadline.now() + grace
         while connectionCount > 0 && NIODeadline.now() < deadline { await pause(.milliseconds(10)) }
-        let left = state.withLock { Array($0.connections.values) }
+        let remaining = state.withLock { Array($0.connections.values) }
         // Starts all closes before awaiting any, because each may wait for its peer.
-        for channel in left { channel.close(promise: nil) }
-        for channel in left { await closeQuietly(channel) }
+        for channel in remaining { channel.close(promise: nil) }
+        for channel in remaining { await closeQuietly(channel) }
     }
 
     private var connectionCount: Int { state.withLock { $0.connections.count } }
@@ -202,30 +202,30 @@ package final class GRPCServer: Sendable {
 }
 
 /// Waits for the end of the TLS handshake.
-private final class GRPCServerNegotiation: ChannelInboundHandler, RemovableChannelHandler {
+private final class ServerTLSHandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let configuration: GRPCServerConfiguration
-    private let ready: (any Channel, String?) throws -> Void
-    private var late: Scheduled<Void>?
+    private let onHandshake: (any Channel, String?) throws -> Void
+    private var timeoutTask: Scheduled<Void>?
 
-    init(_ configuration: GRPCServerConfiguration, ready: @escaping (any Channel, String?) throws -> Void) {
+    init(_ configuration: GRPCServerConfiguration, onHandshake: @escaping (any Channel, String?) throws -> Void) {
         self.configuration = configuration
-        self.ready = ready
+        self.onHandshake = onHandshake
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
-        late = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
+        timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { late?.cancel() }
+    func handlerRemoved(context: ChannelHandlerContext) { timeoutTask?.cancel() }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case .some(.handshakeCompleted(let negotiated)) = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)
         }
         do {
-            try ready(context.channel, negotiated)
+            try onHandshake(context.channel, negotiated)
             context.pipeline.syncOperations.removeHandler(self, promise: nil)
         } catch {
             context.close(promise: nil)

@@ -12,9 +12,9 @@ package protocol GRPCService: Sendable {
     func handle(_ call: GRPCServerCall)
 }
 
-/// The carrier of a call's messages: a stream of a connection, or a caller in this process. Confined to its event
+/// The transport of a call's messages: a stream of a connection, or a caller in this process. Confined to its event
 /// loop.
-protocol GRPCCallCarrier: AnyObject {
+protocol GRPCServerTransport: AnyObject {
     func perform(_ operations: [GRPCServerOutgoing])
     /// The service takes messages again.
     func readIfNeeded()
@@ -40,25 +40,26 @@ package struct GRPCServerMessage: Sendable {
         self.value = value
     }
 
-    var count: Int { value == 0 ? bytes.count : bytes.count + Self.length(tag) + Self.length(value) }
+    var count: Int { value == 0 ? bytes.count : bytes.count + Self.varintLength(tag) + Self.varintLength(value) }
 
     /// The bytes of the message, with this call's own field.
-    var whole: [UInt8] {
+    var serialized: [UInt8] {
         guard value != 0 else { return bytes }
         var buffer = ByteBuffer()
-        writeOwn(&buffer)
+        writeCallField(&buffer)
         return bytes + buffer.readableBytesView
     }
 
-    private static func length(_ varint: UInt64) -> Int { max(1, (70 - varint.leadingZeroBitCount) / 7) }
+    /// The encoded size of a varint: its significant bits divided by 7, rounded up.
+    private static func varintLength(_ varint: UInt64) -> Int { max(1, (64 - varint.leadingZeroBitCount + 6) / 7) }
 
     func write(_ buffer: inout ByteBuffer) {
         buffer.writeBytes(bytes)
-        writeOwn(&buffer)
+        writeCallField(&buffer)
     }
 
     /// Writes this call's own field.
-    func writeOwn(_ buffer: inout ByteBuffer) {
+    func writeCallField(_ buffer: inout ByteBuffer) {
         guard value != 0 else { return }
         Self.write(tag, &buffer)
         Self.write(value, &buffer)
@@ -83,9 +84,9 @@ package final class GRPCServerCall: Sendable {
         var isClosed = false
         var isInputEnded = false
         var isPaused = false
-        var isReleased = false
+        var isInputReleased = false
         var waiting = CircularBuffer<[UInt8]>()
-        var message: (@Sendable ([UInt8]) -> Void)?
+        var messageHandler: (@Sendable ([UInt8]) -> Void)?
         var endCallbacks: [@Sendable () -> Void] = []
         var closeCallbacks: [@Sendable () -> Void] = []
         var writableCallbacks: [@Sendable () -> Void] = []
@@ -106,13 +107,13 @@ package final class GRPCServerCall: Sendable {
     package var eventLoop: any EventLoop { outbox.eventLoop }
     private let fields: HPACKHeaders
     private let outbox: GRPCOutbox
-    private let stream: NIOLoopBound<any GRPCCallCarrier>
+    private let stream: NIOLoopBound<any GRPCServerTransport>
     private let state = Mutex(State())
-    private let pending = Atomic<Int>(0)
+    private let pendingByteCount = Atomic<Int>(0)
 
     init(
         path: String, fields: HPACKHeaders, deadline: NIODeadline?, clientCertificate: ClientCertificate?,
-        outbox: GRPCOutbox, stream: NIOLoopBound<any GRPCCallCarrier>
+        outbox: GRPCOutbox, stream: NIOLoopBound<any GRPCServerTransport>
     ) {
         self.path = path
         self.fields = fields
@@ -133,6 +134,7 @@ package final class GRPCServerCall: Sendable {
     /// Sends one response message: bytes that other calls may send, too, without a copy, followed by one integer field
     /// of this call.
     package func send(_ shared: [UInt8], field: Int, _ value: Int64) {
+        // A protobuf tag is the field number, shifted left by 3 bits for the wire type (0, a varint).
         let message = GRPCServerMessage(
             bytes: shared, tag: UInt64(UInt32(truncatingIfNeeded: field)) << 3, value: UInt64(bitPattern: value))
         enqueue(.message(message), bytes: message.count)
@@ -155,60 +157,60 @@ package final class GRPCServerCall: Sendable {
         onLoop { self.stream.value.abort() }
     }
 
-    package var pendingBytes: Int { max(0, pending.load(ordering: .relaxed)) }
+    package var pendingBytes: Int { max(0, pendingByteCount.load(ordering: .relaxed)) }
     package var isWritable: Bool { pendingBytes < Self.highWatermarkBytes }
     package var isClosed: Bool { state.withLock { $0.isClosed } }
 
     /// Receives the request messages in order. Reading starts with this call.
-    package func onMessage(_ f: @escaping @Sendable ([UInt8]) -> Void) {
-        state.withLock { $0.message = f }
+    package func onMessage(_ callback: @escaping @Sendable ([UInt8]) -> Void) {
+        state.withLock { $0.messageHandler = callback }
         onLoop { self.deliver() }
     }
 
     /// Like `onMessage`, with backpressure for calls that answer each message: while the client does not read its
     /// responses, no message is delivered and its flow-control window stays closed.
-    package func onMessageWhileWritable(_ f: @escaping @Sendable ([UInt8]) -> Void) {
+    package func onMessageWhileWritable(_ callback: @escaping @Sendable ([UInt8]) -> Void) {
         onMessage { message in
-            f(message)
+            callback(message)
             guard !self.isWritable else { return }
             self.pauseReading()
             self.onWritable { self.resumeReading() }
         }
     }
 
-    /// Calls `f` once when the client has sent its last message.
-    package func onEnd(_ f: @escaping @Sendable () -> Void) {
-        state.withLock { $0.endCallbacks.append(f) }
+    /// Calls `callback` once when the client has sent its last message.
+    package func onEnd(_ callback: @escaping @Sendable () -> Void) {
+        state.withLock { $0.endCallbacks.append(callback) }
         onLoop { self.deliver() }
     }
 
-    /// A unary call: calls `f` with the one message; anything else is refused.
-    package func onUnary(_ f: @escaping @Sendable ([UInt8]) -> Void) {
+    /// A unary call: calls `callback` with the one message; anything else is refused.
+    package func onUnary(_ callback: @escaping @Sendable ([UInt8]) -> Void) {
         let box = UnaryBox()
         onMessage { message in
             if !box.fill(message) { self.finish(GRPCStatus(.internal, "more than one request message")) }
         }
         onEnd {
-            if let message = box.take() { f(message) } else { self.finish(GRPCStatus(.internal, "no request message")) }
+            if let message = box.take() { callback(message) } else { self.finish(GRPCStatus(.internal, "no request message")) }
         }
     }
 
-    /// Calls `f` exactly once: when the status was sent or the client went away.
-    package func onClose(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
-            if !state.isClosed { state.closeCallbacks.append(f) }
+    /// Calls `callback` exactly once: when the status was sent or the client went away.
+    package func onClose(_ callback: @escaping @Sendable () -> Void) {
+        let isAlreadyClosed = state.withLock { state -> Bool in
+            if !state.isClosed { state.closeCallbacks.append(callback) }
             return state.isClosed
         }
-        if isNow { eventLoop.execute(f) }
+        if isAlreadyClosed { eventLoop.execute(callback) }
     }
 
-    /// Calls `f` exactly once, on any thread, with the call's status code, or with `.cancelled` if the client went away
-    /// first. Set it as soon as the call begins. `f` must return quickly.
-    package func onOutcome(_ f: @escaping @Sendable (GRPCCode) -> Void) { state.withLock { $0.outcome = f } }
+    /// Calls `callback` exactly once, on any thread, with the call's status code, or with `.cancelled` if the client
+    /// went away first. Set it as soon as the call begins. `callback` must return quickly.
+    package func onOutcome(_ callback: @escaping @Sendable (GRPCCode) -> Void) { state.withLock { $0.outcome = callback } }
 
-    /// Calls `f` once, as soon as the call is writable or closed.
-    package func onWritable(_ f: @escaping @Sendable () -> Void) {
-        state.withLock { $0.writableCallbacks.append(f) }
+    /// Calls `callback` once, as soon as the call is writable or closed.
+    package func onWritable(_ callback: @escaping @Sendable () -> Void) {
+        state.withLock { $0.writableCallbacks.append(callback) }
         eventLoop.execute { self.wakeWriters() }
     }
 
@@ -222,7 +224,7 @@ package final class GRPCServerCall: Sendable {
     /// Returns the call's received bytes to the client's flow-control window. Use it for calls that stay open for long,
     /// such as one that waits for a lock.
     package func releaseInput() {
-        state.withLock { $0.isReleased = true }
+        state.withLock { $0.isInputReleased = true }
         onLoop { self.stream.value.readIfNeeded() }
     }
 
@@ -232,19 +234,19 @@ package final class GRPCServerCall: Sendable {
 
     private func enqueue(_ outgoing: GRPCServerOutgoing, bytes: Int) {
         var outcome: (@Sendable (GRPCCode) -> Void)?
-        let schedules = state.withLock { state -> Bool in
+        let needsScheduling = state.withLock { state -> Bool in
             guard !state.isClosed, !state.isFinished else { return false }
             if case .finish = outgoing {
                 state.isFinished = true
                 (outcome, state.outcome) = (state.outcome, nil)
             }
-            pending.wrappingAdd(bytes, ordering: .relaxed)
+            pendingByteCount.wrappingAdd(bytes, ordering: .relaxed)
             state.queue.append(outgoing)
             defer { state.isScheduled = true }
             return !state.isScheduled
         }
         if case .finish(let status, _) = outgoing { outcome?(status.code) }
-        guard schedules else { return }
+        guard needsScheduling else { return }
         if eventLoop.inEventLoop { drain() } else { outbox.post(self) }
     }
 
@@ -274,7 +276,7 @@ private final class UnaryBox: Sendable {
 
 // Called by the stream handler, on the event loop.
 extension GRPCServerCall {
-    var wantsInput: Bool { state.withLock { $0.message != nil && !$0.isPaused && (!$0.isInputEnded || $0.isReleased) } }
+    var wantsInput: Bool { state.withLock { $0.messageHandler != nil && !$0.isPaused && (!$0.isInputEnded || $0.isInputReleased) } }
 
     func received(_ message: [UInt8]) {
         state.withLock { $0.waiting.append(message) }
@@ -289,11 +291,11 @@ extension GRPCServerCall {
     func deliver() {
         while true {
             let next = state.withLock { state -> (@Sendable ([UInt8]) -> Void, [UInt8])? in
-                guard let message = state.message, !state.isPaused, !state.waiting.isEmpty else { return nil }
-                return (message, state.waiting.removeFirst())
+                guard let handler = state.messageHandler, !state.isPaused, !state.waiting.isEmpty else { return nil }
+                return (handler, state.waiting.removeFirst())
             }
-            guard let (message, bytes) = next else { break }
-            message(bytes)
+            guard let (handler, message) = next else { break }
+            handler(message)
         }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
             guard state.isInputEnded, state.waiting.isEmpty else { return [] }
@@ -304,15 +306,16 @@ extension GRPCServerCall {
         if wantsInput { stream.value.readIfNeeded() }
     }
 
+    /// Reports that the transport has sent this many response bytes.
     package func accepted(_ bytes: Int) {
-        pending.wrappingSubtract(bytes, ordering: .relaxed)
+        pendingByteCount.wrappingSubtract(bytes, ordering: .relaxed)
         wakeWriters()
     }
 
     private func wakeWriters() {
-        let isLow = pendingBytes <= Self.highWatermarkBytes / 2
+        let isBelowLowWatermark = pendingBytes <= Self.highWatermarkBytes / 2
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            guard isLow || state.isClosed else { return [] }
+            guard isBelowLowWatermark || state.isClosed else { return [] }
             defer { state.writableCallbacks = [] }
             return state.writableCallbacks
         }
@@ -327,7 +330,7 @@ extension GRPCServerCall {
             state.isClosed = true
             (outcome, state.outcome) = (state.outcome, nil)
             state.queue = []
-            state.message = nil
+            state.messageHandler = nil
             state.endCallbacks = []
             defer { state.closeCallbacks = [] }
             return state.closeCallbacks

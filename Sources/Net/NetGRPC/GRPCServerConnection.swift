@@ -19,12 +19,12 @@ final class GRPCServerConnection: HTTP2Service {
     private var channel: (any Channel)?
     private var outbox: GRPCOutbox?
     /// The timer that closes a connection whose client does not start speaking HTTP/2.
-    private var late: Scheduled<Void>?
+    private var timeoutTask: Scheduled<Void>?
 
-    private init(_ configuration: GRPCServerConfiguration, _ service: any GRPCService, _ shown: ClientCertificate?) {
+    private init(_ configuration: GRPCServerConfiguration, _ service: any GRPCService, _ certificate: ClientCertificate?) {
         self.configuration = configuration
         self.service = service
-        clientCertificate = shown
+        clientCertificate = certificate
     }
 
     /// The channel handler of a new connection.
@@ -45,21 +45,21 @@ final class GRPCServerConnection: HTTP2Service {
     }
 
     /// Whether the connection holds more bytes for its client than `waitingBytesMax` allows.
-    var isOvercommitted: Bool { (http2?.waitingBytes ?? 0) + plainBodyBytes > configuration.waitingBytesMax }
+    var isOverBufferLimit: Bool { (http2?.waitingBytes ?? 0) + plainBodyBytes > configuration.waitingBytesMax }
 
     func handle(_ event: HTTP2Event) {
         switch event {
         case .began(let connection, let context):
             let channel = context.channel
             (http2, self.channel, outbox) = (connection, channel, GRPCOutbox(context.eventLoop))
-            late = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
-        case .greeted: late.take()?.cancel()
+            timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
+        case .greeted: timeoutTask.take()?.cancel()
         case .failed(let error): configuration.refused(address(of: channel), "\(error.code): \(error.reason)")
         case .user(is Stopping):
             http2?.sendGoAway()
             http2?.refusesStreams = true
         case .ended:
-            late.take()?.cancel()
+            timeoutTask.take()?.cancel()
             (http2, channel) = (nil, nil)
         case .user, .idle, .pingAnswered: break
         }
@@ -69,6 +69,7 @@ final class GRPCServerConnection: HTTP2Service {
         guard let outbox else { return stream.reset(.refusedStream) }
         if let clientCertificate, clientCertificate.trustedUntil < configuration.clock() {
             // The client will reconnect, and the new handshake checks its certificate.
+            // Clients number their streams in steps of 2, so this names the previous stream as the last one served.
             http2?.sendGoAway(lastStream: max(stream.id, 2) - 2)
             http2?.refusesStreams = true
             return stream.reset(.refusedStream)

@@ -11,19 +11,19 @@ struct PlainExchange {
     var origin: String?
     var authorization: String?
     var body: [UInt8] = []
-    var isHanded = false
+    var isDispatched = false
     /// The error response for a body that was dropped. It is sent only after the whole body has arrived, because
     /// clients read no response earlier.
     var refusal: PlainAnswer?
     var onWritable: [@Sendable () -> Void] = []
     var onClose: [@Sendable () -> Void] = []
 
-    var isRead: Bool { method == "GET" || method == "HEAD" }
+    var isGetOrHead: Bool { method == "GET" || method == "HEAD" }
 }
 
 extension GRPCServerStream {
     /// Unread bytes of an answer above which it is not writable.
-    static let plainBytesMax = 256 << 10
+    static let plainHighWatermarkBytes = 256 << 10
 
     /// Begins a non-gRPC request. GET and HEAD go to the handler at once; other methods when their body is complete.
     func beginPlain(_ fields: HPACKHeaders) {
@@ -38,29 +38,29 @@ extension GRPCServerStream {
         plain = PlainExchange(
             method: method, target: target, origin: fields.first(name: "origin"),
             authorization: fields.first(name: "authorization"))
-        if plain?.isRead == true { handPlain() }
+        if plain?.isGetOrHead == true { dispatchPlain() }
     }
 
     func receivedPlain(_ bytes: ByteBuffer) {
-        guard plain?.isHanded == false, plain?.refusal == nil else { return }
+        guard plain?.isDispatched == false, plain?.refusal == nil else { return }
         plain?.body.append(contentsOf: bytes.readableBytesView)
         connection.plainBodyBytes += bytes.readableBytes
         let count = plain?.body.count ?? 0
-        guard count > connection.configuration.plainBytesMax || connection.isOvercommitted else { return }
+        guard count > connection.configuration.plainBytesMax || connection.isOverBufferLimit else { return }
         plain?.refusal =
-            connection.isOvercommitted
+            connection.isOverBufferLimit
             ? PlainAnswer(status: 429, body: "too many bytes of this connection wait\n")
             : PlainAnswer(status: 413, body: "the request is too large\n")
         plain?.body = []
         connection.plainBodyBytes -= count
     }
 
-    func handPlain() {
-        guard let request = plain, !request.isHanded else { return }
-        plain?.isHanded = true
+    func dispatchPlain() {
+        guard let request = plain, !request.isDispatched else { return }
+        plain?.isDispatched = true
         plain?.body = []
         connection.plainBodyBytes -= request.body.count
-        let response = StreamResponse(eventLoop: eventLoop, carrier: NIOLoopBound(self, eventLoop: eventLoop))
+        let response = StreamResponse(eventLoop: eventLoop, serverStream: NIOLoopBound(self, eventLoop: eventLoop))
         if let refusal = request.refusal { return response.send(refusal) }
         connection.configuration.plainRequest?(
             PlainRequest(
@@ -70,8 +70,8 @@ extension GRPCServerStream {
     }
 
     fileprivate func sendPlainHead(status: Int, contentType: String, length: Int?) {
-        guard !hasSentHead else { return }
-        hasSentHead = true
+        guard !hasSentHeaders else { return }
+        hasSentHeaders = true
         stream.sendHead { fields in
             fields.addLiteral(":status", String(status))
             fields.addLiteral("content-type", contentType)
@@ -80,14 +80,14 @@ extension GRPCServerStream {
     }
 
     fileprivate func endPlain() {
-        guard hasSentHead else { return }
+        guard hasSentHeaders else { return }
         stream.end()
-        cancelIfUnread()
+        resetIfStalled()
     }
 
     /// Lets the service write on, once the client has read most of the answer.
-    func wakePlain() {
-        guard stream.waitingBytes <= Self.plainBytesMax / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty
+    func wakePlainWriters() {
+        guard stream.waitingBytes <= Self.plainHighWatermarkBytes / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty
         else {
             return
         }
@@ -97,45 +97,45 @@ extension GRPCServerStream {
     }
 
     func closePlain() {
-        guard let ended = plain else { return }
-        connection.plainBodyBytes -= ended.body.count
+        guard let exchange = plain else { return }
+        connection.plainBodyBytes -= exchange.body.count
         plain?.body = []
         plain?.onWritable = []
         plain?.onClose = []
-        for callback in ended.onWritable + ended.onClose { callback() }
+        for callback in exchange.onWritable + exchange.onClose { callback() }
     }
 }
 
 private struct StreamResponse: PlainResponse {
     let eventLoop: any EventLoop
-    let carrier: NIOLoopBound<GRPCServerStream>
+    let serverStream: NIOLoopBound<GRPCServerStream>
 
-    private var stream: HTTP2Stream { carrier.value.stream }
+    private var stream: HTTP2Stream { serverStream.value.stream }
 
     func send(_ answer: PlainAnswer) {
         eventLoop.execute {
-            carrier.value.sendPlainHead(
+            serverStream.value.sendPlainHead(
                 status: answer.status, contentType: answer.contentType, length: answer.body.count)
-            if carrier.value.plain?.method != "HEAD" { write(answer.body) }
+            if serverStream.value.plain?.method != "HEAD" { write(answer.body) }
             end()
         }
     }
 
     func begin(status: Int, contentType: String) {
-        carrier.value.sendPlainHead(status: status, contentType: contentType, length: nil)
+        serverStream.value.sendPlainHead(status: status, contentType: contentType, length: nil)
     }
 
     func write(_ bytes: [UInt8]) { stream.enqueue(.array(bytes)) }
-    func end() { carrier.value.endPlain() }
-    var isWritable: Bool { stream.waitingBytes < GRPCServerStream.plainBytesMax }
+    func end() { serverStream.value.endPlain() }
+    var isWritable: Bool { stream.waitingBytes < GRPCServerStream.plainHighWatermarkBytes }
 
-    func onWritable(_ f: @escaping @Sendable () -> Void) {
-        guard !isWritable else { return eventLoop.execute(f) }
-        carrier.value.plain?.onWritable.append(f)
+    func onWritable(_ callback: @escaping @Sendable () -> Void) {
+        guard !isWritable else { return eventLoop.execute(callback) }
+        serverStream.value.plain?.onWritable.append(callback)
     }
 
-    func onClose(_ f: @escaping @Sendable () -> Void) {
-        guard stream.connection != nil else { return eventLoop.execute(f) }
-        carrier.value.plain?.onClose.append(f)
+    func onClose(_ callback: @escaping @Sendable () -> Void) {
+        guard stream.connection != nil else { return eventLoop.execute(callback) }
+        serverStream.value.plain?.onClose.append(callback)
     }
 }

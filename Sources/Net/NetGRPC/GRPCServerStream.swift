@@ -6,9 +6,9 @@ import NetHTTP2
 import NetPKI
 import Synchronization
 
-final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
+final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
     /// A first message up to this size is never refused for lack of memory.
-    private static let smallBytesMax = 64 << 10
+    private static let smallMessageBytesMax = 64 << 10
 
     let stream: HTTP2Stream
     let connection: GRPCServerConnection
@@ -17,9 +17,9 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
     private var call: GRPCServerCall?
     private var deadline: Scheduled<Void>?
     /// The timer that checks whether the client still reads the rest of a response.
-    private var stall: Scheduled<Void>?
+    private var stallTimer: Scheduled<Void>?
     private var isFinished = false
-    var hasSentHead = false
+    var hasSentHeaders = false
     /// The state of a request that is not gRPC; otherwise nil.
     var plain: PlainExchange?
 
@@ -41,22 +41,22 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
             isFinished = true
             return beginPlain(fields)
         }
-        guard !connection.isOvercommitted else {
+        guard !connection.isOverBufferLimit else {
             return finish(GRPCStatus(.resourceExhausted, "too many answers are not taken"), [])
         }
         let timeout = fields.first(name: "grpc-timeout").flatMap { decodeTimeout($0) }
-        let made = GRPCServerCall(
+        let newCall = GRPCServerCall(
             path: path, fields: fields, deadline: timeout.map { NIODeadline.now() + $0 },
             clientCertificate: connection.clientCertificate, outbox: outbox,
             stream: NIOLoopBound(self, eventLoop: eventLoop))
-        call = made
-        stream.sender = made
+        call = newCall
+        stream.sender = newCall
         if let timeout {
             deadline = eventLoop.scheduleTask(in: timeout) {
-                made.finish(GRPCStatus(.deadlineExceeded, "context deadline exceeded"))
+                newCall.finish(GRPCStatus(.deadlineExceeded, "context deadline exceeded"))
             }
         }
-        connection.service.handle(made)
+        connection.service.handle(newCall)
     }
 
     func received(_ bytes: ByteBuffer) {
@@ -71,7 +71,7 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
     }
 
     func inputEnded() {
-        if plain != nil { return handPlain() }
+        if plain != nil { return dispatchPlain() }
         guard !isFinished else { return }
         if decoder.isMidMessage {
             call?.finish(GRPCStatus(.internal, "the request ended within a message"))
@@ -80,7 +80,7 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
         }
     }
 
-    var wantsInput: Bool { isFinished || call?.wantsInput ?? true }
+    var wantsInput: Bool { isFinished || (call?.wantsInput ?? true) }
 
     func readIfNeeded() { stream.resumeInput() }
 
@@ -95,21 +95,21 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
         }
     }
 
-    private static func addHead(_ fields: inout HTTP2FieldEncoder) {
+    private static func addResponseHeaders(_ fields: inout HTTP2FieldEncoder) {
         fields.add(status: 200)
         fields.add("content-type", "application/grpc")
     }
 
     private func send(_ message: GRPCServerMessage) {
         let count = message.count
-        if !hasSentHead {
+        if !hasSentHeaders {
             // Refuses a large first message if the connection's unread responses already exceed their limit.
-            if count > Self.smallBytesMax, connection.isOvercommitted { return stream.reset(.internalError) }
-            hasSentHead = true
-            stream.sendHead(Self.addHead)
+            if count > Self.smallMessageBytesMax, connection.isOverBufferLimit { return stream.reset(.internalError) }
+            hasSentHeaders = true
+            stream.sendHead(Self.addResponseHeaders)
         }
-        let length = count + GRPCServerMessage.headBytes
-        if stream.sendAtOnce(length: length, payloadBytes: count, message.writeWhole) { return }
+        let length = count + GRPCServerMessage.prefixBytes
+        if stream.sendAtOnce(length: length, payloadBytes: count, message.writeWithPrefix) { return }
         for part in message.parts { stream.enqueue(part) }
     }
 
@@ -117,35 +117,35 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
     private func finish(_ status: GRPCStatus, _ trailers: GRPCMetadata) {
         isFinished = true
         deadline.take()?.cancel()
-        stream.end { [hasSentHead] fields in
-            if !hasSentHead { Self.addHead(&fields) }
+        stream.end { [hasSentHeaders] fields in
+            if !hasSentHeaders { Self.addResponseHeaders(&fields) }
             if status.code == .ok {
                 fields.add("grpc-status", "0")
             } else {
                 fields.addLiteral("grpc-status", String(status.code.rawValue))
             }
-            if !status.message.isEmpty { fields.addLiteral("grpc-message", encodeMessage(status.shortMessage)) }
+            if !status.message.isEmpty { fields.addLiteral("grpc-message", percentEncode(status.truncatedMessage)) }
             for (name, value) in trailers { fields.addLiteral(name.lowercased(), value) }
         }
-        cancelIfUnread()
+        resetIfStalled()
     }
 
-    /// Resets the stream if its client reads nothing of the complete response for `answerStall`.
-    func cancelIfUnread() {
-        let before = stream.waitingBytes
-        guard before > 0 else { return }
-        stall = eventLoop.assumeIsolated().scheduleTask(in: connection.configuration.answerStall) { [self] in
-            if stream.waitingBytes < before { cancelIfUnread() } else { stream.reset(.cancel) }
+    /// Resets the stream if its client reads nothing of the complete response for `responseStallTimeout`.
+    func resetIfStalled() {
+        let previousBytes = stream.waitingBytes
+        guard previousBytes > 0 else { return }
+        stallTimer = eventLoop.assumeIsolated().scheduleTask(in: connection.configuration.responseStallTimeout) { [self] in
+            if stream.waitingBytes < previousBytes { resetIfStalled() } else { stream.reset(.cancel) }
         }
     }
 
-    func sentWaitingBytes() { if plain != nil { wakePlain() } }
+    func sentWaitingBytes() { if plain != nil { wakePlainWriters() } }
 
     func abort() { stream.reset(.enhanceYourCalm) }
 
     func closed() {
         deadline.take()?.cancel()
-        stall.take()?.cancel()
+        stallTimer.take()?.cancel()
         isFinished = true
         closePlain()
         call.take()?.closed()
@@ -155,24 +155,24 @@ final class GRPCServerStream: GRPCCallCarrier, HTTP2StreamHandler {
 extension GRPCServerCall: HTTP2Sender {}
 
 extension GRPCServerMessage {
-    /// The size of the head of a message: a flag for compression, and the length.
-    static let headBytes = 5
+    /// The size of the prefix of a message: a flag for compression, and the length.
+    static let prefixBytes = 5
 
-    private func writeHead(_ buffer: inout ByteBuffer) {
+    private func writePrefix(_ buffer: inout ByteBuffer) {
         buffer.writeMultipleIntegers(UInt8(0), UInt32(truncatingIfNeeded: count))
     }
 
-    fileprivate func writeWhole(_ buffer: inout ByteBuffer) {
-        writeHead(&buffer)
+    fileprivate func writeWithPrefix(_ buffer: inout ByteBuffer) {
+        writePrefix(&buffer)
         write(&buffer)
     }
 
-    /// The head, the bytes that calls may share, and this call's own field.
+    /// The prefix, the bytes that calls may share, and this call's own field.
     package var parts: [HTTP2BodyPart] {
-        var (head, own) = (ByteBuffer(), ByteBuffer())
-        writeHead(&head)
-        writeOwn(&own)
-        return [.framing(head), .array(bytes), .buffer(own)]
+        var (prefix, callField) = (ByteBuffer(), ByteBuffer())
+        writePrefix(&prefix)
+        writeCallField(&callField)
+        return [.framing(prefix), .array(bytes), .buffer(callField)]
     }
 }
 
@@ -188,12 +188,12 @@ final class GRPCOutbox: Sendable {
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
     func post(_ call: GRPCServerCall) {
-        let isFirst = state.withLock { state -> Bool in
+        let needsScheduling = state.withLock { state -> Bool in
             state.calls.append(call)
             defer { state.isScheduled = true }
             return !state.isScheduled
         }
-        if isFirst { eventLoop.execute { self.drain() } }
+        if needsScheduling { eventLoop.execute { self.drain() } }
     }
 
     private func drain() {

@@ -61,8 +61,8 @@ package protocol PlainResponse: Sendable {
     func end()
     /// False while the client is not reading the data that was sent to it.
     var isWritable: Bool { get }
-    /// Calls `f` once on the event loop, as soon as the answer is writable or the client is gone.
-    func onWritable(_ f: @escaping @Sendable () -> Void)
-    /// Calls `f` exactly once on the event loop: when the answer is complete or the client is gone.
-    func onClose(_ f: @escaping @Sendable () -> Void)
+    /// Calls `callback` once on the event loop, as soon as the answer is writable or the client is gone.
+    func onWritable(_ callback: @escaping @Sendable () -> Void)
+    /// Calls `callback` exactly once on the event loop: when the answer is complete or the client is gone.
+    func onClose(_ callback: @escaping @Sendable () -> Void)
 }

@@ -8,39 +8,39 @@ final class PrefaceSniffer: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundOut = ByteBuffer
     private static let preface = Array("PRI ".utf8)
     private let timeout: TimeAmount
-    private let ready: (any Channel, _ isHTTP2: Bool) throws -> Void
-    private var late: Scheduled<Void>?
-    private var seen = ByteBuffer()
+    private let installHandlers: (any Channel, _ isHTTP2: Bool) throws -> Void
+    private var timeoutTask: Scheduled<Void>?
+    private var buffered = ByteBuffer()
     private var isDecided = false
 
-    init(timeout: TimeAmount, ready: @escaping (any Channel, Bool) throws -> Void) {
+    init(timeout: TimeAmount, installHandlers: @escaping (any Channel, Bool) throws -> Void) {
         self.timeout = timeout
-        self.ready = ready
+        self.installHandlers = installHandlers
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
-        late = context.eventLoop.scheduleTask(in: timeout) { channel.close(promise: nil) }
+        timeoutTask = context.eventLoop.scheduleTask(in: timeout) { channel.close(promise: nil) }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { late?.cancel() }
+    func handlerRemoved(context: ChannelHandlerContext) { timeoutTask?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         guard !isDecided else { return context.fireChannelRead(wrapInboundOut(bytes)) }
-        seen.writeBuffer(&bytes)
-        let start = Array(seen.readableBytesView.prefix(Self.preface.count))
+        buffered.writeBuffer(&bytes)
+        let start = Array(buffered.readableBytesView.prefix(Self.preface.count))
         guard Self.preface.starts(with: start) else { return decide(false, context) }
         if start.count == Self.preface.count { decide(true, context) }
     }
 
     private func decide(_ isHTTP2: Bool, _ context: ChannelHandlerContext) {
         isDecided = true
-        late?.cancel()
+        timeoutTask?.cancel()
         do {
-            try ready(context.channel, isHTTP2)
-            context.fireChannelRead(wrapInboundOut(seen))
-            seen = ByteBuffer()
+            try installHandlers(context.channel, isHTTP2)
+            context.fireChannelRead(wrapInboundOut(buffered))
+            buffered = ByteBuffer()
             context.pipeline.syncOperations.removeHandler(self, promise: nil)
         } catch {
             context.close(promise: nil)
