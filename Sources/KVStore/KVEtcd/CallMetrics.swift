@@ -6,39 +6,41 @@ import NetHTTP
 import Synchronization
 
 /// The counts of one method.
-private final class MethodTally: Sendable {
+private final class MethodCounters: Sendable {
     let labels: [String]
     let started = Atomic<UInt64>(0)
-    private let ended: [Ending]
+    /// The finished calls, indexed by gRPC status code.
+    private let handledByCode: [Counter]
     let durations: MetricFamily?
     /// Counts a call's outcome. The closure is created once, so that calls allocate nothing.
-    let count: @Sendable (GRPCCode) -> Void
+    let recordOutcome: @Sendable (GRPCCode) -> Void
 
-    final class Ending: Sendable { let count = Atomic<UInt64>(0) }
+    /// A box for an `Atomic`, which cannot be an array element itself.
+    final class Counter: Sendable { let count = Atomic<UInt64>(0) }
 
     init(labels: [String], durations: MetricFamily?) {
         self.labels = labels
         self.durations = durations
-        let ended = CallMetrics.codes.map { _ in Ending() }
-        self.ended = ended
-        count = { code in
-            guard ended.indices.contains(code.rawValue) else { return }
-            ended[code.rawValue].count.wrappingAdd(1, ordering: .relaxed)
+        let handledByCode = CallMetrics.codeNames.map { _ in Counter() }
+        self.handledByCode = handledByCode
+        recordOutcome = { code in
+            guard handledByCode.indices.contains(code.rawValue) else { return }
+            handledByCode[code.rawValue].count.wrappingAdd(1, ordering: .relaxed)
         }
     }
 
-    func ended(_ code: Int) -> Double { Double(ended[code].count.load(ordering: .relaxed)) }
+    func handledCount(code: Int) -> Double { Double(handledByCode[code].count.load(ordering: .relaxed)) }
 }
 
-/// The calls of a service.
+/// The `grpc_server_*` metrics of `EtcdService`.
 final class CallMetrics: Sendable {
-    /// Names of the codes, by number.
-    static let codes = [
+    /// The names of the gRPC status codes, indexed by their number.
+    static let codeNames = [
         "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound", "AlreadyExists",
         "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented",
         "Internal", "Unavailable", "DataLoss", "Unauthenticated"
     ]
-    private static let seconds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
+    private static let bucketSeconds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
     private static let labels = ["grpc_method", "grpc_service", "grpc_type"]
     private static let methods: [(service: String, type: String, methods: String)] = [
         ("etcdserverpb.KV", "unary", "Range Put DeleteRange Txn Compact"),
@@ -55,51 +57,52 @@ final class CallMetrics: Sendable {
         ("grpc.health.v1.Health", "unary", "Check"),
         ("grpc.health.v1.Health", "server_stream", "Watch")
     ]
-    private let tallies: [String: MethodTally]
+    /// The counters of each method, by its path (`/service/method`).
+    private let countersByPath: [String: MethodCounters]
 
-    /// With `isExtensive`, durations are measured too.
-    init(_ registry: MetricsRegistry, isExtensive: Bool) {
+    /// With `measuresDurations`, durations are measured too.
+    init(_ registry: MetricsRegistry, measuresDurations: Bool) {
         let durations =
-            isExtensive
+            measuresDurations
             ? registry.histogram(
                 "grpc_server_handling_seconds", help: "How long calls took.", labels: Self.labels,
-                buckets: Self.seconds) : nil
-        var made: [String: MethodTally] = [:]
+                buckets: Self.bucketSeconds) : nil
+        var table: [String: MethodCounters] = [:]
         for group in Self.methods {
             for method in group.methods.split(separator: " ").map(String.init) {
-                made["/\(group.service)/\(method)"] = MethodTally(
+                table["/\(group.service)/\(method)"] = MethodCounters(
                     labels: [method, group.service, group.type], durations: durations)
             }
         }
-        let tallies = made
-        self.tallies = tallies
+        let countersByPath = table
+        self.countersByPath = countersByPath
         let ranges = registry.counter("etcd_mvcc_range_total", help: "Ranges that this member's clients requested.")
-        let rangeTallies = ["Range", "RangeStream"].compactMap { made["/etcdserverpb.KV/\($0)"] }
+        let rangeCounters = ["Range", "RangeStream"].compactMap { table["/etcdserverpb.KV/\($0)"] }
         registry.onCollect {
-            ranges.set(rangeTallies.reduce(0) { $0 + Double($1.started.load(ordering: .relaxed)) })
+            ranges.set(rangeCounters.reduce(0) { $0 + Double($1.started.load(ordering: .relaxed)) })
         }
         let started = registry.counter("grpc_server_started_total", help: "Calls that began.", labels: Self.labels)
         let handled = registry.counter(
             "grpc_server_handled_total", help: "Calls that ended, by code.", labels: ["grpc_code"] + Self.labels)
         registry.onCollect {
-            for tally in tallies.values {
-                started.set(Double(tally.started.load(ordering: .relaxed)), tally.labels)
-                for (number, code) in Self.codes.enumerated() {
-                    handled.set(tally.ended(number), [code] + tally.labels)
+            for counters in countersByPath.values {
+                started.set(Double(counters.started.load(ordering: .relaxed)), counters.labels)
+                for (number, code) in Self.codeNames.enumerated() {
+                    handled.set(counters.handledCount(code: number), [code] + counters.labels)
                 }
             }
         }
     }
 
     /// Counts a call and its outcome. Call it when the request's headers have arrived.
-    func note(_ call: GRPCServerCall) {
-        guard let tally = tallies[call.path] else { return }
-        tally.started.wrappingAdd(1, ordering: .relaxed)
-        guard let durations = tally.durations else { return call.onOutcome(tally.count) }
-        let began = ContinuousClock.now
+    func track(_ call: GRPCServerCall) {
+        guard let counters = countersByPath[call.path] else { return }
+        counters.started.wrappingAdd(1, ordering: .relaxed)
+        guard let durations = counters.durations else { return call.onOutcome(counters.recordOutcome) }
+        let startTime = ContinuousClock.now
         call.onOutcome { code in
-            tally.count(code)
-            durations.observe((ContinuousClock.now - began) / .seconds(1), tally.labels)
+            counters.recordOutcome(code)
+            durations.observe((ContinuousClock.now - startTime) / .seconds(1), counters.labels)
         }
     }
 }

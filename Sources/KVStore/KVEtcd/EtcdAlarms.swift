@@ -27,7 +27,10 @@ struct EtcdAlarm: Hashable, Sendable {
     }
 
     /// The text of an alarm in etcd's `Status`.
-    var text: String { "\(member == 0 ? "" : "memberID:\(member) ")alarm:\(name) " }
+    var text: String {
+        let memberPrefix = member == 0 ? "" : "memberID:\(member) "
+        return "\(memberPrefix)alarm:\(name) "
+    }
 
     /// All alarms that this member knows.
     static func raised(_ status: ReplicaStatus) -> [EtcdAlarm] {
@@ -39,7 +42,7 @@ struct EtcdAlarm: Hashable, Sendable {
 
     /// Returns the alarms that make this member unhealthy, which excludes alarms about other members. With `isLocal`,
     /// cluster-wide alarms are excluded too, because a restart of this member would not clear them.
-    static func own(_ status: ReplicaStatus, isLocal: Bool) -> [EtcdAlarm] {
+    static func affectingThisMember(_ status: ReplicaStatus, isLocal: Bool) -> [EtcdAlarm] {
         raised(status).filter { $0.member == status.id.rawValue || ($0.member == 0 && !isLocal) }
     }
 }
@@ -52,19 +55,20 @@ struct EtcdAlarmRequest {
     var alarm: Int64?
 
     init(_ message: [UInt8]) throws(GRPCStatus) {
-        let numbers = try EtcdRequests.numbers(message)
-        action = Action(rawValue: numbers[1] ?? 0) ?? .disarm
-        alarm = numbers[3].flatMap { $0 == 0 ? nil : $0 }
+        // Fields of `AlarmRequest`: 1 action, 3 alarm type (0 for all).
+        let integers = try EtcdRequests.integerFields(message)
+        action = Action(rawValue: integers[1] ?? 0) ?? .disarm
+        alarm = integers[3].flatMap { $0 == 0 ? nil : $0 }
     }
 }
 
 extension EtcdService {
-    /// Returns the current alarms; disarming changes nothing.
+    /// Returns the current alarms; disarming changes nothing. Response field 2 repeats {1 member ID, 2 type}.
     func alarm(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let request = try EtcdAlarmRequest(message)
         guard request.action != .raise else { throw EtcdStatus.noAlarmByHand }
         let status = replica.status
-        let raised = EtcdAlarm.raised(status).filter { $0.kind.rawValue == request.alarm ?? $0.kind.rawValue }
+        let raised = EtcdAlarm.raised(status).filter { request.alarm == nil || $0.kind.rawValue == request.alarm }
         call.reply(
             ProtobufWriter.response(header()) { writer in
                 guard request.action == .get else { return }
@@ -77,8 +81,8 @@ extension EtcdService {
             })
     }
 
-    /// The problems as `Status` lists them.
-    func problems(_ status: ReplicaStatus) -> [String] {
+    /// The `errors` of a `Status` response: a missing leader, then all alarms.
+    func statusErrors(_ status: ReplicaStatus) -> [String] {
         let leaderless = status.leader == nil ? [EtcdStatus.noLeader.message] : []
         return leaderless + EtcdAlarm.raised(status).map(\.text)
     }

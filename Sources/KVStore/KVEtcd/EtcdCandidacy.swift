@@ -26,13 +26,13 @@ struct EtcdCandidacy: Sendable {
     }
 
     /// The comparison that holds while the key that was created at this revision exists.
-    var isCurrent: Compare { Compare(range: KeyRange(key), .equal, .createRevision(revision)) }
+    var hasSameCreateRevision: Compare { Compare(range: KeyRange(key), .equal, .createRevision(revision)) }
 }
 
-/// Waits for changes, on behalf of one call, until it is closed.
-final class ChangeGate: Sendable {
+/// Lets one call wait for changes of keys. Waiting ends when the call is closed.
+final class ChangeWaiter: Sendable {
     private struct State {
-        var waiting: UnsafeContinuation<[KVEvent]?, Never>?
+        var continuation: UnsafeContinuation<[KVEvent]?, Never>?
         /// The number of the current wait. Late deliveries from the watch of an earlier wait are ignored.
         var serial: UInt64 = 0
         var isClosed = false
@@ -47,16 +47,16 @@ final class ChangeGate: Sendable {
 
     /// Waits for the first changes in the range after the revision. An empty result means that the caller must read the
     /// keys again; nil means that the call is closed.
-    func next(_ range: KeyRange, after revision: Revision) async -> [KVEvent]? {
+    func nextChanges(_ range: KeyRange, after revision: Revision) async -> [KVEvent]? {
         var watch: WatchID?
-        let events = await withUnsafeContinuation { (waiting: UnsafeContinuation<[KVEvent]?, Never>) in
+        let events = await withUnsafeContinuation { (continuation: UnsafeContinuation<[KVEvent]?, Never>) in
             let serial = state.withLock { state -> UInt64? in
                 guard !state.isClosed else { return nil }
                 state.serial += 1
-                state.waiting = waiting
+                state.continuation = continuation
                 return state.serial
             }
-            guard let serial else { return waiting.resume(returning: nil) }
+            guard let serial else { return continuation.resume(returning: nil) }
             watch = replica.watch(range, after: revision) { [weak self] delivery in
                 switch delivery {
                 case .events(_, let events): self?.resume(events, of: serial)
@@ -70,29 +70,29 @@ final class ChangeGate: Sendable {
     }
 
     private func resume(_ events: [KVEvent], of serial: UInt64) {
-        let waiting = state.withLock { state -> UnsafeContinuation<[KVEvent]?, Never>? in
+        let continuation = state.withLock { state -> UnsafeContinuation<[KVEvent]?, Never>? in
             guard state.serial == serial else { return nil }
-            defer { state.waiting = nil }
-            return state.waiting
+            defer { state.continuation = nil }
+            return state.continuation
         }
-        waiting?.resume(returning: events)
+        continuation?.resume(returning: events)
     }
 
     private func close() {
-        let waiting = state.withLock { state in
+        let continuation = state.withLock { state in
             state.isClosed = true
-            defer { state.waiting = nil }
-            return state.waiting
+            defer { state.continuation = nil }
+            return state.continuation
         }
-        waiting?.resume(returning: nil)
+        continuation?.resume(returning: nil)
     }
 }
 
 extension EtcdService {
-    /// Runs a lock or election call. As in etcd, the errors `NotFound` and `InvalidArgument` keep their message but get
-    /// the code `Unknown`.
-    func recipe(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
-        task(call) { () async throws(GRPCStatus) in
+    /// Answers a lock or election call. As in etcd, the errors `NotFound` and `InvalidArgument` keep their message but
+    /// get the code `Unknown`.
+    func replyToLockOrElection(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
+        replyAsync(call) { () async throws(GRPCStatus) in
             do throws(GRPCStatus) { return try await body() } catch {
                 let isRefusal = [.notFound, .invalidArgument].contains(error.code)
                 throw isRefusal ? EtcdStatus.withoutCode(error) : error
@@ -102,43 +102,43 @@ extension EtcdService {
 
     /// Runs a transaction for a lock or election call whose permissions have already been checked.
     func transact(_ txn: Txn) async throws(GRPCStatus) -> TxnResult {
-        try refuseReadOnly(txn)
-        return try await transact(txn) { enforcedVersion }
+        try checkReadOnlyPrefix(txn)
+        return try await transact(txn) { enforcedAuthVersion }
     }
 
-    /// Creates the candidate's key, or finds its existing one.
-    func enter(
-        _ name: [UInt8], lease wanted: Int64, value: [UInt8]
+    /// Creates the candidate's key, or finds its existing one, which is then returned as `existing`.
+    func registerCandidate(
+        _ name: [UInt8], lease requestedID: Int64, value: [UInt8]
     ) async throws(GRPCStatus) -> (
-        candidacy: EtcdCandidacy, entered: TxnResult, present: KeyValue?
+        candidacy: EtcdCandidacy, registration: TxnResult, existing: KeyValue?
     ) {
-        let lease = try await leaseOrNew(wanted)
+        let lease = try await existingOrNewLease(requestedID)
         let prefix = EtcdCandidacy.prefix(name)
         var candidacy = EtcdCandidacy(
             prefix: prefix, key: EtcdCandidacy.key(prefix, lease), revision: .zero, lease: lease)
         let result = try await transact(
             Txn(
-                compares: [candidacy.isCurrent], success: [.put(candidacy.key, value, lease: lease)],
+                compares: [candidacy.hasSameCreateRevision], success: [.put(candidacy.key, value, lease: lease)],
                 failure: [.range(RangeRequest(KeyRange(candidacy.key)))]))
         candidacy.revision = result.revision
-        var present: KeyValue?
-        if !result.succeeded, case .range(let found)? = result.results.first {
-            present = found.items.first
-            candidacy.revision = present?.createRevision ?? result.revision
+        var existing: KeyValue?
+        if !result.succeeded, case .range(let rangeResult)? = result.results.first {
+            existing = rangeResult.items.first
+            candidacy.revision = existing?.createRevision ?? result.revision
         }
-        return (candidacy, result, present)
+        return (candidacy, result, existing)
     }
 
-    private static let withdrawalsMax = 60
+    private static let withdrawalAttemptsMax = 60
 
-    /// Deletes the candidate's key after the client's request has failed, and retries up to `withdrawalsMax` times.
+    /// Deletes the candidate's key after the client's request has failed, and retries if that fails.
     /// Otherwise the key would block other candidates for as long as the client keeps renewing its lease.
     func withdraw(_ candidacy: EtcdCandidacy) {
         Task { [self] in
-            for _ in 0..<Self.withdrawalsMax {
-                let withdrawal = Txn(compares: [candidacy.isCurrent], success: [.delete(candidacy.key)])
+            for _ in 0..<Self.withdrawalAttemptsMax {
+                let withdrawal = Txn(compares: [candidacy.hasSameCreateRevision], success: [.delete(candidacy.key)])
                 do throws(ProposeError) {
-                    _ = try await replica.propose(withdrawal, auth: enforcedVersion)
+                    _ = try await replica.propose(withdrawal, auth: enforcedAuthVersion)
                     return
                 } catch {
                     switch error {
@@ -152,42 +152,45 @@ extension EtcdService {
         }
     }
 
-    func leaseOrNew(_ wanted: Int64) async throws(GRPCStatus) -> LeaseID {
-        if wanted != 0 { return LeaseID(rawValue: wanted) }
-        return try await asking { () async throws(ProposeError) in
+    /// Returns the lease that the client named, or grants a new one if the ID is 0.
+    func existingOrNewLease(_ requestedID: Int64) async throws(GRPCStatus) -> LeaseID {
+        if requestedID != 0 { return LeaseID(rawValue: requestedID) }
+        return try await mappingErrors { () async throws(ProposeError) in
             try await replica.grantLease(.none, ttlSeconds: EtcdCandidacy.leaseSeconds)
         }.id
     }
 
     /// Waits until no older key is left. Returns false if the call was closed first.
-    func waitForTurn(_ candidacy: EtcdCandidacy, _ gate: ChangeGate) async -> Bool {
+    func waitForTurn(_ candidacy: EtcdCandidacy, _ waiter: ChangeWaiter) async -> Bool {
         while true {
             // This view already has the candidate's key, so no older key can appear later.
             let view = replica.view()
-            guard let before = EtcdService.last(candidacy.prefix, before: candidacy.revision, view) else { return true }
-            guard await gate.next(KeyRange(before.key), after: view.revision) != nil else { return false }
+            guard let older = EtcdService.predecessor(candidacy.prefix, before: candidacy.revision, view) else {
+                return true
+            }
+            guard await waiter.nextChanges(KeyRange(older.key), after: view.revision) != nil else { return false }
         }
     }
 
     /// The newest key that is older than the candidate's.
-    private static func last(_ prefix: Key, before revision: Revision, _ view: KVView) -> KeyValue? {
-        var found: KeyValue?
+    private static func predecessor(_ prefix: Key, before revision: Revision, _ view: KVView) -> KeyValue? {
+        var best: KeyValue?
         view.forEach(.prefix(prefix)) { record in
-            if record.createRevision < revision, record.createRevision > found?.createRevision ?? .zero {
-                found = record
-            }
+            let newestSoFar = best?.createRevision ?? Revision.zero
+            if record.createRevision < revision, record.createRevision > newestSoFar { best = record }
             return true
         }
-        return found
+        return best
     }
 
     /// The key of the current owner: the one under `prefix` that was created first, if any.
-    static func first(_ prefix: Key, _ view: KVView) -> KeyValue? {
-        var found: KeyValue?
+    static func owner(_ prefix: Key, _ view: KVView) -> KeyValue? {
+        var best: KeyValue?
         view.forEach(.prefix(prefix)) { record in
-            if found.map({ record.createRevision < $0.createRevision }) ?? true { found = record }
+            let isOldestSoFar = best.map { record.createRevision < $0.createRevision } ?? true
+            if isOldestSoFar { best = record }
             return true
         }
-        return found
+        return best
     }
 }

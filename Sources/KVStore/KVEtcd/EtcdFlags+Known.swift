@@ -4,34 +4,39 @@ extension EtcdFlags {
     /// The handling of one flag.
     struct Kind: Sendable {
         enum Effect: Sendable {
-            case taken
-            /// A switch that is on unless it is turned off.
-            case takenWhenOff
+            /// Passed on to `tern kv` under the same name.
+            case forwarded
+            /// A switch that is on by default. If it is turned off, it is passed on as `--no-NAME`.
+            case forwardedWhenOff
             /// The flag has no effect: it tunes something that does not exist here, or asks for less strictness. Safe
             /// to ignore.
-            case without
+            case ignored
             /// Only etcd's default is accepted, which is also the behaviour here. Other values are refused: not
             /// supported, and unsafe to ignore.
-            case only([String], String)
+            case defaultOnly(values: [String], reason: String)
             /// Refused: not supported, and unsafe to ignore.
             case refused(String)
         }
+        /// Whether the flag is Boolean, and so does not consume the next argument as its value.
         var isSwitch: Bool
         var effect: Effect
     }
 
+    /// Looks up a flag by its name without dashes; nil if etcd has no such flag.
     static func kind(_ name: String) -> Kind? { known[name] }
 
     private static let known: [String: Kind] = {
         var known: [String: Kind] = [:]
-        for name in words(taken) { known[name] = Kind(isSwitch: false, effect: .taken) }
-        for name in words(takenSwitches) { known[name] = Kind(isSwitch: true, effect: .taken) }
-        for name in words(onByDefault) { known[name] = Kind(isSwitch: true, effect: .takenWhenOff) }
-        for name in words(without) { known[name] = Kind(isSwitch: false, effect: .without) }
-        for name in words(withoutSwitches) { known[name] = Kind(isSwitch: true, effect: .without) }
-        for (name, usual, why) in usualOnly { known[name] = Kind(isSwitch: false, effect: .only(usual, why)) }
-        for (name, why) in refused { known[name] = Kind(isSwitch: false, effect: .refused(why)) }
-        for (name, why) in refusedSwitches { known[name] = Kind(isSwitch: true, effect: .refused(why)) }
+        for name in words(forwarded) { known[name] = Kind(isSwitch: false, effect: .forwarded) }
+        for name in words(forwardedSwitches) { known[name] = Kind(isSwitch: true, effect: .forwarded) }
+        for name in words(onByDefault) { known[name] = Kind(isSwitch: true, effect: .forwardedWhenOff) }
+        for name in words(ignored) { known[name] = Kind(isSwitch: false, effect: .ignored) }
+        for name in words(ignoredSwitches) { known[name] = Kind(isSwitch: true, effect: .ignored) }
+        for (name, accepted, reason) in defaultOnlyFlags {
+            known[name] = Kind(isSwitch: false, effect: .defaultOnly(values: accepted, reason: reason))
+        }
+        for (name, reason) in refused { known[name] = Kind(isSwitch: false, effect: .refused(reason)) }
+        for (name, reason) in refusedSwitches { known[name] = Kind(isSwitch: true, effect: .refused(reason)) }
         return known
     }()
 
@@ -39,7 +44,7 @@ extension EtcdFlags {
         text.split(whereSeparator: \.isWhitespace).map(String.init)
     }
 
-    private static let taken = """
+    private static let forwarded = """
         name data-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls
         initial-cluster initial-cluster-state initial-cluster-token initial-witness listen-metrics-urls metrics
         cert-file key-file trusted-ca-file peer-cert-file peer-key-file peer-trusted-ca-file
@@ -48,10 +53,10 @@ extension EtcdFlags {
         max-txn-ops max-request-bytes max-concurrent-streams tls-min-version tls-max-version cipher-suites
         heartbeat-interval election-timeout auth-token-ttl
         """
-    private static let takenSwitches = "client-cert-auth peer-client-cert-auth insecure-clients"
+    private static let forwardedSwitches = "client-cert-auth peer-client-cert-auth insecure-clients"
     private static let onByDefault = "enable-grpc-gateway"
 
-    private static let without = """
+    private static let ignored = """
         snapshot-count max-snapshots max-wals cors
         backend-bbolt-freelist-type backend-batch-interval backend-batch-limit
         max-learners grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
@@ -73,7 +78,7 @@ extension EtcdFlags {
         experimental-distributed-tracing-sampling-rate
         """
 
-    private static let withoutSwitches = """
+    private static let ignoredSwitches = """
         initial-election-tick-advance strict-reconfig-check pre-vote enable-v2 enable-pprof debug
         socket-reuse-port socket-reuse-address enable-log-rotation unsafe-no-fsync memory-mlock
         initial-corrupt-check compact-hash-check enable-lease-checkpoint enable-lease-checkpoint-persist
@@ -85,7 +90,7 @@ extension EtcdFlags {
         experimental-peer-skip-client-san-verification peer-skip-client-san-verification
         """
 
-    private static let usualOnly: [(name: String, usual: [String], why: String)] = [
+    private static let defaultOnlyFlags: [(name: String, accepted: [String], reason: String)] = [
         ("host-whitelist", ["*"], "requests are accepted for any host name"),
         ("auth-token", ["simple"], "members sign tokens with a secret of the cluster; JWT is not supported")
     ]
@@ -96,20 +101,20 @@ extension EtcdFlags {
         "discovery": noDiscovery, "discovery-srv": noDiscovery, "discovery-srv-name": noDiscovery,
         "discovery-endpoints": noDiscovery, "discovery-token": noDiscovery,
         "client-crl-file": noRevocation, "peer-crl-file": noRevocation,
-        "client-cert-allowed-hostname": noNames,
+        "client-cert-allowed-hostname": noHostnameFilter,
         "client-cert-file": oneCertificate, "client-key-file": oneCertificate,
         "peer-client-cert-file": oneCertificate, "peer-client-key-file": oneCertificate,
         "listen-client-http-urls": "gRPC and HTTP/1.1 share --listen-client-urls"
     ]
 
     private static let refusedSwitches: [String: String] = [
-        "auto-tls": noOwnCertificates, "peer-auto-tls": noOwnCertificates,
+        "auto-tls": noAutoTLS, "peer-auto-tls": noAutoTLS,
         "force-new-cluster": "after a lost majority use 'tern member recover'"
     ]
 
     private static let noDiscovery = "members are not discovered; name them in --initial-cluster"
     private static let noRevocation = "lists of revoked certificates are not read"
-    private static let noNames = "every certificate of the authority is accepted; use a separate authority"
-    private static let noOwnCertificates = "certificates are not made here; give files"
+    private static let noHostnameFilter = "every certificate of the authority is accepted; use a separate authority"
+    private static let noAutoTLS = "certificates are not made here; give files"
     private static let oneCertificate = "the server's certificate is shown to other members too"
 }

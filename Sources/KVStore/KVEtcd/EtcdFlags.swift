@@ -12,7 +12,8 @@ package struct EtcdFlags: Hashable, Sendable {
     package private(set) var arguments: [String] = []
     /// Flags that were accepted without effect, for the log.
     package private(set) var warnings: [String] = []
-    private var given: Set<String> = []
+    /// The names of etcd's flags on the command line. They override environment variables.
+    private var explicitFlags: Set<String> = []
 
     package init(arguments: [String], environment: [String: String]) throws(EtcdFlagError) {
         var rest = arguments[...]
@@ -29,14 +30,15 @@ package struct EtcdFlags: Hashable, Sendable {
         let text = argument.dropFirst(argument.hasPrefix("--") ? 2 : 1)
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard let name = parts.first, !name.isEmpty else { throw EtcdFlagError("bad flag syntax: \(argument)") }
-        let inline = parts.count > 1 ? parts[1] : nil
+        let inlineValue = parts.count > 1 ? parts[1] : nil
         guard let kind = Self.kind(name) else {
             // The flag is not one of etcd's. It is passed on, and `tern kv` either knows it or refuses it.
-            return arguments.append(name == "h" ? "-h" : inline.map { "--\(name)=\($0)" } ?? "--\(name)")
+            let longForm = inlineValue.map { "--\(name)=\($0)" } ?? "--\(name)"
+            return arguments.append(name == "h" ? "-h" : longForm)
         }
-        given.insert(name)
-        if kind.isSwitch { return try apply(name, kind, inline ?? "true") }
-        guard let value = inline ?? rest.popFirst() else { throw EtcdFlagError("flag needs an argument: --\(name)") }
+        explicitFlags.insert(name)
+        if kind.isSwitch { return try apply(name, kind, inlineValue ?? "true") }
+        guard let value = inlineValue ?? rest.popFirst() else { throw EtcdFlagError("flag needs an argument: --\(name)") }
         try apply(name, kind, value)
     }
 
@@ -46,7 +48,7 @@ package struct EtcdFlags: Hashable, Sendable {
             warnings.append("the variable \(variable) has no effect")
             return
         }
-        guard !given.contains(name) else {
+        guard !explicitFlags.contains(name) else {
             warnings.append("the variable \(variable) is overridden by --\(name)")
             return
         }
@@ -55,22 +57,23 @@ package struct EtcdFlags: Hashable, Sendable {
         }
     }
 
+    /// Passes one of etcd's flags on, ignores it with a warning, or refuses it.
     private mutating func apply(_ name: String, _ kind: Kind, _ value: String) throws(EtcdFlagError) {
         let isOn = kind.isSwitch ? try Self.boolean(name, value) : !value.isEmpty
         switch kind.effect {
-        case .taken:
+        case .forwarded:
             if !kind.isSwitch {
-                // As in Go, an empty value means the default.
-                guard isOn || !Self.mayBeEmpty.contains(name) else { return }
+                // As in Go, an empty value means the default, so the flag is dropped.
+                guard isOn || !Self.droppedWhenEmpty.contains(name) else { return }
                 arguments.append("--\(name)=\(name == "log-level" ? Self.level(value) : value)")
             } else if isOn {
                 arguments.append("--\(name)")
             }
-        case .takenWhenOff: if !isOn { arguments.append("--no-\(name)") }
-        case .without: warnings.append("--\(name) has no effect here")
-        case .only(let usual, let why):
-            guard !isOn || usual.contains(value) else { throw EtcdFlagError("--\(name)=\(value): \(why)") }
-        case .refused(let why): if isOn { throw EtcdFlagError("--\(name): \(why)") }
+        case .forwardedWhenOff: if !isOn { arguments.append("--no-\(name)") }
+        case .ignored: warnings.append("--\(name) has no effect here")
+        case .defaultOnly(let accepted, let reason):
+            guard !isOn || accepted.contains(value) else { throw EtcdFlagError("--\(name)=\(value): \(reason)") }
+        case .refused(let reason): if isOn { throw EtcdFlagError("--\(name): \(reason)") }
         }
     }
 
@@ -91,7 +94,8 @@ package struct EtcdFlags: Hashable, Sendable {
         }
     }
 
-    private static let mayBeEmpty: Set<String> = ["tls-min-version", "tls-max-version", "cipher-suites"]
+    /// The flags for which an empty value is the same as leaving the flag out.
+    private static let droppedWhenEmpty: Set<String> = ["tls-min-version", "tls-max-version", "cipher-suites"]
     private static let prefix = "ETCD_"
     private static func variable(_ flag: String) -> String { prefix + flag.uppercased().replacing("-", with: "_") }
 }

@@ -4,7 +4,7 @@ import NIOCore
 import NetGRPC
 import NetHTTP
 
-/// An interface on the client ports of a member, beside gRPC.
+/// Serves `PlainRequest`s, the HTTP requests on a client port that are not gRPC calls.
 package protocol EtcdGateway: Sendable {
     /// Called on the response's event loop. Returns false, without responding, if the request is not for this gateway.
     func answer(_ request: PlainRequest, by service: any GRPCService) -> Bool
@@ -20,6 +20,7 @@ extension PlainRequest {
     }
 }
 
+/// Adapts the HTTP/1.1 server's response writer to `PlainResponse`, which is independent of the HTTP version.
 private struct WriterResponse: PlainResponse {
     let writer: HTTPResponseWriter
     var eventLoop: any EventLoop { writer.eventLoop }

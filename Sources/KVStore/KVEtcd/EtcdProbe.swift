@@ -2,7 +2,7 @@
 // caller runs them. No I/O.
 import NetHTTP
 
-/// `/livez` and `/readyz`, whole or one check of them.
+/// A request for `/livez` or `/readyz`, or for a single check such as `/readyz/non_learner`.
 struct EtcdProbe: Sendable, Equatable {
     enum Check: String, Sendable, CaseIterable {
         /// This member's state is not quarantined.
@@ -11,6 +11,7 @@ struct EtcdProbe: Sendable, Equatable {
         case serializableRead = "serializable_read"
         /// The member and a majority answer.
         case linearizableRead = "linearizable_read"
+        /// The member is a voter.
         case nonLearner = "non_learner"
     }
 
@@ -21,20 +22,20 @@ struct EtcdProbe: Sendable, Equatable {
     /// Parses the probe from a request's path and query; nil if there is no such probe.
     init?(_ target: RequestTarget) {
         let parts = target.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
-        let all: [Check]
+        let available: [Check]
         switch parts.first {
-        case "livez": all = [.serializableRead]
-        case "readyz": all = Check.allCases
+        case "livez": available = [.serializableRead]
+        case "readyz": available = Check.allCases
         default: return nil
         }
         isVerbose = target.query.contains { $0.name == "verbose" }
         switch parts.count {
         case 1:
             let excluded = Self.excluded(target)
-            checks = all.filter { !excluded.contains($0.rawValue) }
+            checks = available.filter { !excluded.contains($0.rawValue) }
         case 2:
-            guard let name = parts.last, let one = all.first(where: { $0.rawValue == name }) else { return nil }
-            checks = [one]
+            guard let name = parts.last, let check = available.first(where: { $0.rawValue == name }) else { return nil }
+            checks = [check]
         default: return nil
         }
     }
@@ -46,7 +47,7 @@ struct EtcdProbe: Sendable, Equatable {
 
     /// Builds the HTTP response. `failure` returns why a check failed, or nil if it passed. If any check failed, all
     /// checks are listed.
-    func answer(_ failure: (Check) -> String?) -> (status: Int, body: String) {
+    func response(_ failure: (Check) -> String?) -> (status: Int, body: String) {
         var lines = ""
         var isHealthy = true
         for check in checks {

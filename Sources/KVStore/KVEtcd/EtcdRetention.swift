@@ -10,19 +10,20 @@ extension CompactionPolicy {
             guard let count = Int64(retention), count >= 0 else { return nil }
             self = count == 0 ? .never : .revisions(count)
         case "periodic":
-            let hours = Int64(retention).map { $0.multipliedReportingOverflow(by: 3_600_000) }
-            if let hours, hours.overflow { return nil }
-            guard let milliseconds = hours?.partialValue ?? Self.milliseconds(retention), milliseconds >= 0 else {
-                return nil
-            }
+            // A number without a unit counts hours.
+            let millisecondsPerHour: Int64 = 3_600_000
+            let fromHours = Int64(retention).map { $0.multipliedReportingOverflow(by: millisecondsPerHour) }
+            if let fromHours, fromHours.overflow { return nil }
+            let parsed = fromHours?.partialValue ?? Self.milliseconds(retention)
+            guard let milliseconds = parsed, milliseconds >= 0 else { return nil }
             self = milliseconds == 0 ? .never : .age(milliseconds: milliseconds)
         default: return nil
         }
     }
 
-    /// A duration in Go's syntax; a part of a millisecond counts as one.
+    /// Parses a duration in Go's syntax, and rounds it up to milliseconds. Returns nil if it is invalid.
     private static func milliseconds(_ text: String) -> Int64? {
-        let units = ["ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000]
+        let millisecondsPerUnit = ["ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000]
         var rest = Substring(text)
         var sum = 0.0
         guard !rest.isEmpty else { return nil }
@@ -31,9 +32,10 @@ extension CompactionPolicy {
             rest = rest.dropFirst(number.count)
             let unit = rest.prefix { !($0.isASCII && ($0.isNumber || $0 == ".")) }
             rest = rest.dropFirst(unit.count)
-            guard let value = Double(number), let factor = units[String(unit)] else { return nil }
+            guard let value = Double(number), let factor = millisecondsPerUnit[String(unit)] else { return nil }
             sum += value * factor
         }
+        // The limit of about 30,000 years keeps the conversion to `Int64` from trapping.
         guard sum < 1e15 else { return nil }
         return Int64(sum.rounded(.up))
     }

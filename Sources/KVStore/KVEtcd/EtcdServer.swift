@@ -29,9 +29,9 @@ package final class EtcdServer: Sendable {
     private let clients: [GRPCServer]
     private let monitors: [HTTPServer]
     /// Serves the connections on client ports that speak HTTP/1.1.
-    private let plain: HTTPServer
+    private let http1Server: HTTPServer
     private let replica: Replica
-    private let advertised: [String]
+    private let advertisedURLs: [String]
 
     /// Creates a server with a single client address. `tls` may be nil only for a loopback address.
     package convenience init(
@@ -49,52 +49,53 @@ package final class EtcdServer: Sendable {
         group: any EventLoopGroup, logger: Logger
     ) {
         self.replica = replica
-        advertised = configuration.advertisedURLs
+        advertisedURLs = configuration.advertisedURLs
         let registry = MetricsRegistry()
         ProcessMetrics.register(registry)
         StoreMetrics(registry).follow(replica, version: configuration.version)
         let web = EtcdWeb(replica, version: configuration.version, metrics: registry)
         let service = EtcdService(replica, configuration, metrics: registry)
-        let answers = HTTPClosureService { request, response in web.answer(PlainRequest(request, response)) }
-        let forClients: @Sendable (PlainRequest, String?) -> Void = { request, token in
-            let called: any GRPCService = token.map { AuthorizedService(service: service, token: $0) } ?? service
-            if configuration.gateway?.answer(request, by: called) != true { web.answer(request) }
+        let monitorService = HTTPClosureService { request, response in web.answer(PlainRequest(request, response)) }
+        let serveClientRequest: @Sendable (PlainRequest, String?) -> Void = { request, token in
+            let grpcService: any GRPCService = token.map { AuthorizedService(service: service, token: $0) } ?? service
+            if configuration.gateway?.answer(request, by: grpcService) != true { web.answer(request) }
         }
-        // Client certificates are verified when the connection opens.
-        let checked = HTTPClosureService { request, response in
-            guard let why = request.clientCertificateFailure else {
-                return forClients(PlainRequest(request, response), request.header("authorization"))
+        // The certificate was verified when the connection opened. If it was invalid, every request gets a 401.
+        let http1Service = HTTPClosureService { request, response in
+            guard let reason = request.clientCertificateFailure else {
+                return serveClientRequest(PlainRequest(request, response), request.header("authorization"))
             }
-            response.send(status: 401, headers: [], body: ByteBuffer(string: "\(why)\n"))
+            response.send(status: 401, headers: [], body: ByteBuffer(string: "\(reason)\n"))
         }
-        var plainSettings = HTTPServerConfiguration(host: "127.0.0.1", port: 0)
-        plainSettings.requestBytesMax = configuration.plainBytesMax
-        let plain = HTTPServer(configuration: plainSettings, service: checked, group: group, logger: logger)
-        self.plain = plain
+        // This server never listens, so its address is unused: the gRPC servers hand it their HTTP/1.1 connections.
+        var http1Settings = HTTPServerConfiguration(host: "127.0.0.1", port: 0)
+        http1Settings.requestBytesMax = configuration.plainBytesMax
+        let http1Server = HTTPServer(configuration: http1Settings, service: http1Service, group: group, logger: logger)
+        self.http1Server = http1Server
         self.monitors = monitors.map { listener in
             HTTPServer(
                 configuration: HTTPServerConfiguration(host: listener.host, port: listener.port, tls: listener.tls),
-                service: answers, group: group, logger: logger)
+                service: monitorService, group: group, logger: logger)
         }
         let traffic = GRPCTraffic()
-        Self.follow(traffic, registry)
+        Self.registerTrafficMetrics(traffic, registry)
         self.clients = clients.map { listener in
             var settings = GRPCServerConfiguration(
                 address: .tcp(host: listener.host, port: listener.port), tls: listener.tls)
             settings.traffic = traffic
             settings.messageBytesMax = configuration.messageBytesMax
             settings.streamsMax = configuration.streamsMax
-            settings.otherProtocol = { channel, certificate in try plain.adopt(channel, certificate: certificate) }
-            settings.refused = { address, why in
-                logger.info("client refused", metadata: ["address": "\(address)", "why": "\(why)"])
+            settings.otherProtocol = { channel, certificate in try http1Server.adopt(channel, certificate: certificate) }
+            settings.refused = { address, reason in
+                logger.info("client refused", metadata: ["address": "\(address)", "why": "\(reason)"])
             }
-            settings.plainRequest = { forClients($0, $0.authorization) }
+            settings.plainRequest = { serveClientRequest($0, $0.authorization) }
             settings.plainBytesMax = configuration.plainBytesMax
             return GRPCServer(configuration: settings, service: service, group: group)
         }
     }
 
-    private static func follow(_ traffic: GRPCTraffic, _ registry: MetricsRegistry) {
+    private static func registerTrafficMetrics(_ traffic: GRPCTraffic, _ registry: MetricsRegistry) {
         let received = registry.counter(
             "etcd_network_client_grpc_received_bytes_total", help: "Bytes received from gRPC clients, frames included.")
         let sent = registry.counter(
@@ -111,17 +112,19 @@ package final class EtcdServer: Sendable {
         var ports: [Int] = []
         for server in clients { ports.append(try await server.start()) }
         for server in monitors { _ = try await server.start() }
-        if !advertised.isEmpty || replica.status.isWitness {
-            Task { [replica, advertised] in await replica.settleIn(clientURLs: advertised) }
+        // Publishes this member's name and client URLs in the member directory, in the background.
+        if !advertisedURLs.isEmpty || replica.status.isWitness {
+            Task { [replica, advertisedURLs] in await replica.settleIn(clientURLs: advertisedURLs) }
         }
         return ports
     }
 
+    /// Stops all listeners. Open gRPC calls get `grace` to finish.
     package func stop(grace: TimeAmount) async {
-        await plain.stop(grace: .milliseconds(10))
+        await http1Server.stop(grace: .milliseconds(10))
         for server in monitors { await server.stop(grace: .milliseconds(10)) }
-        await withTaskGroup { stopping in
-            for server in clients { stopping.addTask { await server.stop(grace: grace) } }
+        await withTaskGroup { tasks in
+            for server in clients { tasks.addTask { await server.stop(grace: grace) } }
         }
     }
 }

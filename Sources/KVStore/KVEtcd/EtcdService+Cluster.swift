@@ -18,6 +18,7 @@ extension EtcdService {
     private func membersResponse(added: PeerID? = nil) -> [UInt8] {
         let members = replica.members()
         return ProtobufWriter.response(header(.zero)) { writer in
+            // The list is field 2, except in `MemberAddResponse`, which has the added member there.
             var field: UInt32 = 2
             if let added {
                 if let new = members.first(where: { $0.id == added }) { writer.message(2) { write(new, &$0) } }
@@ -37,8 +38,9 @@ extension EtcdService {
     }
 
     func memberList(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        guard try EtcdRequests.numbers(message)[1] ?? 0 != 0 else { return call.reply(membersResponse()) }
-        task(call) { [self] () async throws(GRPCStatus) in
+        let isLinearizable = try (EtcdRequests.integerFields(message)[1] ?? 0) != 0
+        guard isLinearizable else { return call.reply(membersResponse()) }
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
             try await catchUp()
             return membersResponse()
         }
@@ -46,34 +48,36 @@ extension EtcdService {
 
     /// Waits until `members()` shows all earlier changes.
     private func catchUp() async throws(GRPCStatus) {
-        try await asking { () async throws(ProposeError) in try await replica.barrier() }
-        // Waits for the loop's next round, because the members are published only at the end of the barrier's round.
+        try await readBarrier()
+        // The replica publishes the members only at the end of the loop iteration that completed the barrier. Any
+        // further request to the replica waits for that.
         _ = await replica.directory()
     }
 
+    /// The voters that store keys. A witness only votes.
     private func dataVoters(_ members: [ReplicaMember]) -> [ReplicaMember] {
         members.filter { $0.role == .voter && !$0.isWitness }
     }
 
     func memberAdd(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let address = try address(EtcdRequests.strings(1, message))
-        let isLearner = try EtcdRequests.numbers(message)[2] ?? 0 != 0
-        let known = replica.members()
-        guard !known.contains(where: { $0.host == address.host && $0.port == address.port }) else {
+        let address = try peerAddress(EtcdRequests.strings(1, message))
+        let isLearner = try (EtcdRequests.integerFields(message)[2] ?? 0) != 0
+        let members = replica.members()
+        guard !members.contains(where: { $0.host == address.host && $0.port == address.port }) else {
             throw EtcdStatus.peerURLExists
         }
         var id = PeerID(UInt64.random(in: 1 ... .max))
-        while known.contains(where: { $0.id == id }) { id = PeerID(UInt64.random(in: 1 ... .max)) }
-        let isWitness = try EtcdRequests.numbers(message)[Self.witnessField] ?? 0 != 0
+        while members.contains(where: { $0.id == id }) { id = PeerID(UInt64.random(in: 1 ... .max)) }
+        let isWitness = try (EtcdRequests.integerFields(message)[Self.witnessField] ?? 0) != 0
         if isWitness {
-            guard !known.contains(where: \.isWitness) else { throw EtcdStatus.oneWitness }
-            guard dataVoters(known).count >= Configuration.dataVotersMin else { throw EtcdStatus.witnessNeedsData }
+            guard !members.contains(where: \.isWitness) else { throw EtcdStatus.oneWitness }
+            guard dataVoters(members).count >= Configuration.dataVotersMin else { throw EtcdStatus.witnessNeedsData }
         }
         let member = Member(
             id: id, name: isWitness ? Self.addedWitnessName : "", host: address.host, port: address.port,
             staysLearner: isLearner)
-        task(call) { [self, id] () async throws(GRPCStatus) in
-            try await asking { () async throws(ProposeError) in
+        replyAsync(call) { [self, id] () async throws(GRPCStatus) in
+            try await mappingErrors { () async throws(ProposeError) in
                 try await replica.addMember(member, isWitness: isWitness)
             }
             return membersResponse(added: id)
@@ -81,11 +85,11 @@ extension EtcdService {
     }
 
     func memberUpdate(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let address = try address(EtcdRequests.strings(2, message))
-        task(call) { [self] () async throws(GRPCStatus) in
+        let address = try peerAddress(EtcdRequests.strings(2, message))
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
             // Catches up first, so that the update keeps the name and client URLs that the member has published.
             try await catchUp()
-            let old = try known(message)
+            let old = try requestedMember(message)
             let others = replica.members().filter { $0.id != old.id }
             guard !others.contains(where: { $0.host == address.host && $0.port == address.port }) else {
                 throw EtcdStatus.peerURLExists
@@ -93,44 +97,46 @@ extension EtcdService {
             let member = Member(
                 id: old.id, name: old.name, host: address.host, port: address.port, clientURLs: old.clientURLs,
                 staysLearner: old.staysLearner)
-            try await asking { () async throws(ProposeError) in try await replica.updateMember(member) }
+            try await mappingErrors { () async throws(ProposeError) in try await replica.updateMember(member) }
             return membersResponse()
         }
     }
 
-    private func address(_ urls: [String]) throws(GRPCStatus) -> EtcdURL {
+    /// Parses the peer URLs of a request, which must be exactly one.
+    private func peerAddress(_ urls: [String]) throws(GRPCStatus) -> EtcdURL {
         guard urls.count == 1, let url = urls.first.flatMap({ EtcdURL($0) }) else { throw EtcdStatus.badURLs }
         return url
     }
 
-    private func known(_ message: [UInt8]) throws(GRPCStatus) -> ReplicaMember {
-        let id = PeerID(UInt64(bitPattern: try EtcdRequests.numbers(message)[1] ?? 0))
+    /// The member whose ID is field 1 of the request.
+    private func requestedMember(_ message: [UInt8]) throws(GRPCStatus) -> ReplicaMember {
+        let id = PeerID(UInt64(bitPattern: try EtcdRequests.integerFields(message)[1] ?? 0))
         guard let member = replica.members().first(where: { $0.id == id }) else { throw EtcdStatus.memberNotFound }
         return member
     }
 
     func memberRemove(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let member = try known(message)
+        let member = try requestedMember(message)
         let voters = replica.members().filter { $0.role == .voter }
         guard voters.count > 1 || member.role == .learner else { throw EtcdStatus.notEnoughStarted }
         let members = replica.members()
-        let left = dataVoters(members).filter { $0.id != member.id }.count
-        guard member.isWitness || !members.contains(where: \.isWitness) || left >= Configuration.dataVotersMin else {
-            throw EtcdStatus.witnessNeedsData
-        }
-        task(call) { [self] () async throws(GRPCStatus) in
-            try await asking { () async throws(ProposeError) in try await replica.removeMember(member.id) }
+        let remainingDataVoters = dataVoters(members).filter { $0.id != member.id }.count
+        let witnessRemains = !member.isWitness && members.contains(where: \.isWitness)
+        if witnessRemains, remainingDataVoters < Configuration.dataVotersMin { throw EtcdStatus.witnessNeedsData }
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
+            try await mappingErrors { () async throws(ProposeError) in try await replica.removeMember(member.id) }
             return membersResponse()
         }
     }
 
     func memberPromote(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let member = try known(message)
+        let member = try requestedMember(message)
         guard member.role == .learner else { throw EtcdStatus.notLearner }
-        task(call) { [self] () async throws(GRPCStatus) in
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
             do throws(ProposeError) { try await replica.promoteMember(member.id, seconds: 2) } catch {
-                throw error == .noLeader && replica.status.leader != nil || error == .unknownOutcome
-                    ? EtcdStatus.learnerNotReady : EtcdStatus.status(error)
+                // A timeout although there is a leader is taken to mean that the learner has not caught up.
+                let isLagging = (error == .noLeader && replica.status.leader != nil) || error == .unknownOutcome
+                throw isLagging ? EtcdStatus.learnerNotReady : EtcdStatus.status(error)
             }
             return membersResponse()
         }
@@ -139,13 +145,13 @@ extension EtcdService {
     func moveLeader(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let status = replica.status
         guard status.role == .leader else { throw EtcdStatus.notLeader }
-        let id = PeerID(UInt64(bitPattern: try EtcdRequests.numbers(message)[1] ?? 0))
+        let id = PeerID(UInt64(bitPattern: try EtcdRequests.integerFields(message)[1] ?? 0))
         if id == status.id { return call.reply(ProtobufWriter.response(header(.zero))) }
         guard status.members.contains(where: { $0.id == id && $0.role == .voter && !$0.isWitness }) else {
             throw EtcdStatus.badTransferee
         }
-        task(call) { [self] () async throws(GRPCStatus) in
-            try await asking { () async throws(ProposeError) in try await replica.transferLeadership(to: id) }
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
+            try await mappingErrors { () async throws(ProposeError) in try await replica.transferLeadership(to: id) }
             return ProtobufWriter.response(header(.zero))
         }
     }

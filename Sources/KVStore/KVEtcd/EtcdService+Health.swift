@@ -8,32 +8,35 @@ import Synchronization
 extension EtcdService {
     private static let knownPrefix = "etcdserverpb."
 
-    private func service(_ message: [UInt8]) throws(GRPCStatus) -> (isKnown: Bool, name: String) {
+    /// Whether the request names one of etcd's services, or, with an empty name, the whole server.
+    private func namesKnownService(_ message: [UInt8]) throws(GRPCStatus) -> Bool {
         let name = try EtcdRequests.strings(1, message).first ?? ""
-        return (name.isEmpty || name.hasPrefix(Self.knownPrefix), name)
+        return name.isEmpty || name.hasPrefix(Self.knownPrefix)
     }
 
     func health(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        guard try service(message).isKnown else { throw EtcdStatus.unknownService }
-        call.reply(HealthWatch.Answer(replica.status).bytes)
+        guard try namesKnownService(message) else { throw EtcdStatus.unknownService }
+        call.reply(HealthWatch.ServingStatus(replica.status).bytes)
     }
 
     /// Serves the health `Watch` call. For an unknown service it reports that and keeps the stream open.
-    func healthWatch(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        guard try service(message).isKnown else { return call.send(HealthWatch.Answer.unknownService.bytes) }
+    func watchHealth(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
+        guard try namesKnownService(message) else { return call.send(HealthWatch.ServingStatus.unknownService.bytes) }
         healthWatch.add(call)
     }
 }
 
 /// The open `Watch` calls. Checks the status only while there are any.
 final class HealthWatch: Sendable {
-    enum Answer: Int64, Sendable {
+    /// The values are those of gRPC's `HealthCheckResponse`.
+    enum ServingStatus: Int64, Sendable {
         case serving = 1
         case notServing = 2
         case unknownService = 3
 
         init(_ status: ReplicaStatus) { self = status.leader == nil || status.isQuarantined ? .notServing : .serving }
 
+        /// The encoded response.
         var bytes: [UInt8] {
             var writer = ProtobufWriter()
             writer.int64(1, rawValue)
@@ -42,49 +45,49 @@ final class HealthWatch: Sendable {
     }
     private struct Watcher {
         var call: GRPCServerCall
-        var told: Answer
+        var lastSent: ServingStatus
     }
     private struct State {
         var watchers: [ObjectIdentifier: Watcher] = [:]
-        var isLooking = false
+        var isPolling = false
     }
-    private static let pause = Duration.milliseconds(100)
+    private static let pollInterval = Duration.milliseconds(100)
     private let replica: Replica
     private let state = Mutex(State())
 
     init(_ replica: Replica) { self.replica = replica }
 
     func add(_ call: GRPCServerCall) {
-        let answer = Answer(replica.status)
-        call.send(answer.bytes)
+        let status = ServingStatus(replica.status)
+        call.send(status.bytes)
         let key = ObjectIdentifier(call)
-        let isFirst = state.withLock { state in
-            state.watchers[key] = Watcher(call: call, told: answer)
-            defer { state.isLooking = true }
-            return !state.isLooking
+        let mustStartPolling = state.withLock { state in
+            state.watchers[key] = Watcher(call: call, lastSent: status)
+            defer { state.isPolling = true }
+            return !state.isPolling
         }
         call.onClose { [weak self] in _ = self?.state.withLock { $0.watchers.removeValue(forKey: key) } }
-        guard isFirst else { return }
+        guard mustStartPolling else { return }
         Task { [weak self] in
-            while self?.tell() == true {
-                do { try await Task.sleep(for: Self.pause) } catch { return }
+            while self?.notifyWatchers() == true {
+                do { try await Task.sleep(for: Self.pollInterval) } catch { return }
             }
         }
     }
 
     /// Sends the current health to each watcher that has not seen it. Returns false if no watcher is left.
-    private func tell() -> Bool {
-        let answer = Answer(replica.status)
+    private func notifyWatchers() -> Bool {
+        let status = ServingStatus(replica.status)
         let (isWatched, calls) = state.withLock { state -> (Bool, [GRPCServerCall]) in
             guard !state.watchers.isEmpty else {
-                state.isLooking = false
+                state.isPolling = false
                 return (false, [])
             }
-            let keys = state.watchers.filter { $0.value.told != answer }.map(\.key)
-            for key in keys { state.watchers[key]?.told = answer }
+            let keys = state.watchers.filter { $0.value.lastSent != status }.map(\.key)
+            for key in keys { state.watchers[key]?.lastSent = status }
             return (true, keys.compactMap { state.watchers[$0]?.call })
         }
-        for call in calls { call.send(answer.bytes) }
+        for call in calls { call.send(status.bytes) }
         return isWatched
     }
 }

@@ -8,55 +8,57 @@ import Protobuf
 import Raft
 
 extension EtcdService {
+    /// The approximate size of one `RangeStream` message.
     static let chunkBytes = 512 << 10
 
     func range(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let (request, isSerializable) = try EtcdRequests.range(ProtobufReader(message))
-        if isSerializable { return answer(call, request) }
+        if isSerializable { return replyToRange(call, request) }
         replica.barrier { [self] result in
             switch result {
-            case .success: call.eventLoop.execute { [self] in answer(call, request) }
+            case .success: call.eventLoop.execute { [self] in replyToRange(call, request) }
             case .failure(let error): call.finish(EtcdStatus.status(error))
             }
         }
     }
 
-    private func answer(_ call: GRPCServerCall, _ request: RangeRequest) {
-        view(call, at: request.revision, request.range) { [self] view in
+    private func replyToRange(_ call: GRPCServerCall, _ request: RangeRequest) {
+        withView(call, at: request.revision, request.range) { [self] view in
+            // The header of a read of the past has the store's current revision, which nil selects.
             let revision = request.revision == nil ? view.revision : nil
-            let tell: @Sendable (RangeResult) -> Void = { [self] result in
+            let respond: @Sendable (RangeResult) -> Void = { [self] result in
                 call.reply(ProtobufWriter.response(header(revision)) { $0.range(result) })
             }
             let visits = view.visits(request)
-            guard visits <= ReadPool.lightMax else {
-                return ReadPool.run(call, visiting: visits) { tell(view.range(request)) }
+            guard visits <= ReadPool.inlineRecordsMax else {
+                return ReadPool.run(call, visiting: visits) { respond(view.range(request)) }
             }
             // A few records may have many bytes: they are found quickly, but encoding them takes long.
             let result = view.range(request)
-            ReadPool.run(call, visiting: result.weight) { tell(result) }
+            ReadPool.run(call, visiting: result.weight) { respond(result) }
         }
     }
 
     /// Calls `body` with the current view of the store, or with the view at `revision`. A view that had to be fetched
     /// is passed on the call's event loop. Ends the call instead if the view is unavailable or the caller may not read
     /// `range`.
-    func view(
+    func withView(
         _ call: GRPCServerCall, at revision: Revision?, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
     ) {
         guard !replica.isQuarantined else { return call.finish(EtcdStatus.corrupt) }
-        let present = replica.view()
+        let currentView = replica.view()
         guard let revision else {
-            return whenPermitted(call, AuthNeed(reads: [range]), present.auth) { body(present) }
+            return whenPermitted(call, AuthRequirement(reads: [range]), currentView.auth) { body(currentView) }
         }
-        whenPermitted(call, AuthNeed(reads: [range]), present.auth) { [self] in
-            pastView(call, at: revision, range) { [self] view in
+        whenPermitted(call, AuthRequirement(reads: [range]), currentView.auth) { [self] in
+            withPastView(call, at: revision, range) { [self] view in
                 // Checks again, because a snapshot may have replaced the state, and so the permissions, meanwhile.
-                whenPermitted(call, AuthNeed(reads: [range]), replica.auth) { body(view) }
+                whenPermitted(call, AuthRequirement(reads: [range]), replica.auth) { body(view) }
             }
         }
     }
 
-    private func pastView(
+    private func withPastView(
         _ call: GRPCServerCall, at revision: Revision, _ range: KeyRange, _ body: @escaping @Sendable (KVView) -> Void
     ) {
         // Always runs on the read pool, because building a past view means undoing all later changes.
@@ -76,7 +78,7 @@ extension EtcdService {
     func rangeStream(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let (request, isSerializable) = try EtcdRequests.range(ProtobufReader(message))
         let begin: @Sendable () -> Void = { [self] in
-            view(call, at: request.revision, request.range) { [self] view in
+            withView(call, at: request.revision, request.range) { [self] view in
                 let revision = request.revision == nil ? view.revision : nil
                 let pieces = RangePieces(request, in: view, bytesMax: Self.chunkBytes)
                 stream(call, pieces, header(revision), isFirst: true)
@@ -91,11 +93,12 @@ extension EtcdService {
         }
     }
 
-    /// Streams with backpressure: the next chunk is built when the previous one has been sent.
+    /// Streams with backpressure: the next chunk is built when the previous one has been sent. Only the first chunk
+    /// may be refused because the read pool is full.
     private func stream(_ call: GRPCServerCall, _ pieces: RangePieces, _ header: EtcdHeader, isFirst: Bool = false) {
         guard !call.isClosed else { return }
         guard call.isWritable else { return call.onWritable { [self] in stream(call, pieces, header) } }
-        ReadPool.run(call, visiting: pieces.visits, isDone: !isFirst) { [self] in
+        ReadPool.run(call, visiting: pieces.visits, mustRun: !isFirst) { [self] in
             var rest = pieces
             let piece = rest.take()
             let message = piece.items.isEmpty && !piece.isLast ? nil : ProtobufWriter.piece(piece, header)
@@ -107,7 +110,7 @@ extension EtcdService {
     }
 
     func put(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        try bound(message)
+        try checkRequestSize(message)
         let request = try EtcdRequests.put(ProtobufReader(message))
         try propose(call, Txn(success: [.put(request)])) { writer, result in
             if case .put(let previous?)? = result.results.first { writer.record(2, previous) }
@@ -115,7 +118,7 @@ extension EtcdService {
     }
 
     func delete(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        try bound(message)
+        try checkRequestSize(message)
         let (range, returnPrevious) = try EtcdRequests.delete(ProtobufReader(message))
         try propose(call, Txn(success: [.delete(range, returnPrevious: returnPrevious)])) { writer, result in
             guard case .delete(let count, let previous)? = result.results.first else { return }
@@ -125,7 +128,7 @@ extension EtcdService {
     }
 
     func txn(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        try bound(message)
+        try checkRequestSize(message)
         let txn = try EtcdRequests.txn(
             ProtobufReader(message), operationsMax: configuration.operationsMax)
         if txn.readsPresentOnly { return read(call, txn) }
@@ -138,7 +141,7 @@ extension EtcdService {
             if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
             call.eventLoop.execute { [self] in
                 let view = replica.view()
-                whenPermitted(call, AuthNeed(txn), view.auth) { [self] in read(call, txn, in: view) }
+                whenPermitted(call, AuthRequirement(txn), view.auth) { [self] in read(call, txn, in: view) }
             }
         }
     }
@@ -146,26 +149,28 @@ extension EtcdService {
     private func read(_ call: GRPCServerCall, _ txn: Txn, in view: KVView) {
         do throws(Refusal) {
             let read = try ReadTxn(txn, in: view)
-            let tell: @Sendable (TxnResult) -> Void = { [self] result in
+            let respond: @Sendable (TxnResult) -> Void = { [self] result in
                 call.reply(ProtobufWriter.response(header(view.revision)) { $0.txn(result) })
             }
-            guard read.visited <= ReadPool.lightMax else {
-                return ReadPool.run(call, visiting: read.visited) { tell(read.run()) }
+            guard read.visited <= ReadPool.inlineRecordsMax else {
+                return ReadPool.run(call, visiting: read.visited) { respond(read.run()) }
             }
             let result = read.run()
-            ReadPool.run(call, visiting: result.weight) { tell(result) }
+            ReadPool.run(call, visiting: result.weight) { respond(result) }
         } catch { call.finish(EtcdStatus.status(error)) }
     }
 
-    private func bound(_ message: [UInt8]) throws(GRPCStatus) {
+    private func checkRequestSize(_ message: [UInt8]) throws(GRPCStatus) {
         guard message.count <= configuration.requestBytesMax else { throw EtcdStatus.tooLarge }
     }
 
-    private typealias TxnAnswer = @Sendable (inout ProtobufWriter, TxnResult) -> Void
+    private typealias ResponseEncoder = @Sendable (inout ProtobufWriter, TxnResult) -> Void
 
-    private func propose(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping TxnAnswer) throws(GRPCStatus) {
-        try refuseReadOnly(txn)
-        guard users == nil || enforcedVersion == nil else { return proposeIfPermitted(call, txn, body) }
+    /// Proposes a write and replies with its result, which `body` encodes. While authentication is disabled, this needs
+    /// no task and no permission check.
+    private func propose(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping ResponseEncoder) throws(GRPCStatus) {
+        try checkReadOnlyPrefix(txn)
+        guard users == nil || enforcedAuthVersion == nil else { return proposeIfPermitted(call, txn, body) }
         replica.propose(txn, fence: nil) { [self] result in
             switch result {
             case .success(let result): reply(call, result, body)
@@ -175,40 +180,45 @@ extension EtcdService {
         }
     }
 
-    private func proposeIfPermitted(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping TxnAnswer) {
+    private func proposeIfPermitted(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping ResponseEncoder) {
         Task { [self] in
             do throws(GRPCStatus) { reply(call, try await transact(txn, for: call), body) } catch { call.finish(error) }
         }
     }
 
-    private func reply(_ call: GRPCServerCall, _ result: TxnResult, _ body: @escaping TxnAnswer) {
-        ReadPool.run(call, visiting: result.weight, isDone: true) { [self] in
+    private func reply(_ call: GRPCServerCall, _ result: TxnResult, _ body: @escaping ResponseEncoder) {
+        ReadPool.run(call, visiting: result.weight, mustRun: true) { [self] in
             call.reply(ProtobufWriter.response(header(result.revision)) { body(&$0, result) })
         }
     }
 
-    func refuseReadOnly(_ txn: Txn) throws(GRPCStatus) {
+    /// Throws if the transaction may write a key under `readOnlyPrefix`.
+    func checkReadOnlyPrefix(_ txn: Txn) throws(GRPCStatus) {
         guard let prefix = configuration.readOnlyPrefix else { return }
-        let kept = KeyRange.prefix(prefix)
-        if txn.writes.contains(where: { $0.overlaps(kept) }) { throw EtcdStatus.readOnly }
+        let readOnlyRange = KeyRange.prefix(prefix)
+        if txn.writes.contains(where: { $0.overlaps(readOnlyRange) }) { throw EtcdStatus.readOnly }
     }
 
     func compact(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let revision = Revision(try EtcdRequests.numbers(message)[1] ?? 0)
-        task(call) { [self] () async throws(GRPCStatus) in
-            try await asking { () async throws(ProposeError) in try await replica.compact(to: revision) }
+        let revision = Revision(try EtcdRequests.integerFields(message)[1] ?? 0)
+        replyAsync(call) { [self] () async throws(GRPCStatus) in
+            try await mappingErrors { () async throws(ProposeError) in try await replica.compact(to: revision) }
             return ProtobufWriter.response(header())
         }
     }
 }
 
 extension ProtobufWriter {
+    /// Encodes a `RangeStreamResponse`, whose field 1 is a partial `RangeResponse`.
     fileprivate static func piece(_ piece: RangePieces.Piece, _ header: EtcdHeader) -> [UInt8] {
         var writer = ProtobufWriter()
         writer.message(1) { inner in
             if piece.isLast { header.write(&inner) }
             for item in piece.items { inner.record(2, item) }
-            if piece.isLast { inner.bool(3, piece.more); inner.int64(4, piece.count) }
+            if piece.isLast {
+                inner.bool(3, piece.more)
+                inner.int64(4, piece.count)
+            }
         }
         return writer.bytes
     }
@@ -249,6 +259,8 @@ extension Txn {
 
 extension KeyRange {
     func overlaps(_ other: KeyRange) -> Bool {
-        (other.upper.map { lower < $0 } ?? true) && (upper.map { other.lower < $0 } ?? true)
+        let startsBeforeOtherEnds = other.upper.map { lower < $0 } ?? true
+        let endsAfterOtherStarts = upper.map { other.lower < $0 } ?? true
+        return startsBeforeOtherEnds && endsAfterOtherStarts
     }
 }

@@ -8,29 +8,29 @@ import Raft
 extension EtcdService {
     func handleLock(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Lock": guarded(call, lock, needs: EtcdNeeds.candidate)
-        case "Unlock": guarded(call, unlock, needs: EtcdNeeds.unlock)
-        default: unknown(call)
+        case "Lock": serveAuthorized(call, lock, needs: RequiredRights.candidate)
+        case "Unlock": serveAuthorized(call, unlock, needs: RequiredRights.unlock)
+        default: rejectUnknownMethod(call)
         }
     }
 
+    /// Waits until the caller holds the lock, and answers with the key that `unlock` takes.
     private func lock(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let name = try EtcdRequests.bytes(1, message)
-        let lease = try EtcdRequests.numbers(message)[2] ?? 0
-        let gate = ChangeGate(replica, call)
+        let lease = try EtcdRequests.integerFields(message)[2] ?? 0
+        let waiter = ChangeWaiter(replica, call)
         call.releaseInput()
-        recipe(call) { [self] () async throws(GRPCStatus) in
-            let (candidacy, entered, _) = try await enter(name, lease: lease, value: [])
-            let waits = EtcdService.first(candidacy.prefix, replica.view())?.key != candidacy.key
-            guard await waitForTurn(candidacy, gate) else {
+        replyToLockOrElection(call) { [self] () async throws(GRPCStatus) in
+            let (candidacy, registration, _) = try await registerCandidate(name, lease: lease, value: [])
+            let mustWait = EtcdService.owner(candidacy.prefix, replica.view())?.key != candidacy.key
+            guard await waitForTurn(candidacy, waiter) else {
                 withdraw(candidacy)
                 throw EtcdStatus.cancelled
             }
-            var revision = entered.revision
-            if waits {
-                do throws(GRPCStatus) {
-                    try await asking { () async throws(ProposeError) in try await replica.barrier() }
-                } catch {
+            var revision = registration.revision
+            if mustWait {
+                // The caller's lease may have expired while it waited, so its key must be checked again.
+                do throws(GRPCStatus) { try await readBarrier() } catch {
                     withdraw(candidacy)
                     throw error
                 }
@@ -46,7 +46,7 @@ extension EtcdService {
 
     private func unlock(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let key = Key(try EtcdRequests.bytes(1, message))
-        recipe(call) { [self] () async throws(GRPCStatus) in
+        replyToLockOrElection(call) { [self] () async throws(GRPCStatus) in
             guard !key.bytes.isEmpty else { throw EtcdStatus.emptyKey }
             let result = try await transact(Txn(success: [.delete(key)]))
             return ProtobufWriter.response(header(result.revision))

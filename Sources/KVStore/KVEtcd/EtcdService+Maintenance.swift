@@ -7,20 +7,26 @@ import Protobuf
 import Raft
 
 extension EtcdService {
+    /// The smallest database size that is reported: one page.
+    private static let databaseBytesMin = 4096
+
+    /// Answers with a `StatusResponse`, whose field numbers are those of etcd's `rpc.proto`.
     func status(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let status = replica.status
-        let size = max(diskBytes(), status.stateBytes, 4096)
+        let bytesInUse = max(status.stateBytes, Self.databaseBytesMin)
+        let databaseBytes = max(diskBytes(), bytesInUse)
         call.reply(
             ProtobufWriter.response(header(status.revision)) { writer in
                 writer.string(2, configuration.version)
-                writer.int(3, size)
+                writer.int(3, databaseBytes)
                 writer.uint64(4, status.leader?.rawValue ?? 0)
                 writer.uint64(5, status.commitIndex.rawValue)
                 writer.uint64(6, status.term.rawValue)
                 writer.uint64(7, status.appliedIndex.rawValue)
-                writer.strings(8, problems(status))
-                writer.int(9, min(size, max(status.stateBytes, 4096)))
+                writer.strings(8, statusErrors(status))
+                writer.int(9, bytesInUse)
                 writer.bool(10, status.role == .learner)
+                // The storage version, and the quota.
                 writer.string(11, configuration.version)
                 writer.int(12, replica.configuration.stateBytesMax)
             })
@@ -29,12 +35,13 @@ extension EtcdService {
     /// The size of the state database with its WAL; 0 when it cannot be read.
     private func diskBytes() -> Int {
         ["state.sqlite", "state.sqlite-wal"].reduce(0) { sum, name in
-            var facts = stat()
-            guard stat("\(replica.configuration.dataDirectory)/\(name)", &facts) == 0 else { return sum }
-            return sum + Int(facts.st_size)
+            var fileStatus = stat()
+            guard stat("\(replica.configuration.dataDirectory)/\(name)", &fileStatus) == 0 else { return sum }
+            return sum + Int(fileStatus.st_size)
         }
     }
 
+    /// Answers with a hash of all current records.
     func hash(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         guard !replica.isQuarantined else { throw EtcdStatus.corrupt }
         let view = replica.view()
@@ -44,10 +51,11 @@ extension EtcdService {
         }
     }
 
-    /// A hash of the keys as they were at a revision; comparable among tern's own members only.
+    /// Answers with a hash of the records at a revision (0 for the current one). It differs from etcd's hash, so it is
+    /// comparable only among Tern's members.
     func hashKV(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
-        let revision = try EtcdRequests.numbers(message)[1] ?? 0
-        view(call, at: revision > 0 ? Revision(revision) : nil, .all) { [self] view in
+        let revision = try EtcdRequests.integerFields(message)[1] ?? 0
+        withView(call, at: revision > 0 ? Revision(revision) : nil, .all) { [self] view in
             ReadPool.run(call, visiting: view.keyCount) { [self] in
                 let hash = UInt64(EtcdService.hash(of: view))
                 call.reply(

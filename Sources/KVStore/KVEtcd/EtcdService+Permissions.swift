@@ -11,30 +11,31 @@ extension EtcdService {
     /// A transaction is refused after users or roles have changed this often while it was under way.
     static let authAttemptsMax = 16
 
-    /// The reason why this version of users and roles refuses the call; nil if it permits the call.
-    func refusal(
-        _ call: GRPCServerCall, _ need: AuthNeed, _ record: AuthRecord?, ignoresAge: Bool = false
+    /// The reason why this version of users and roles refuses the call; nil if it permits the call. With
+    /// `ignoresAge`, a token is accepted however long it was not used.
+    func permissionError(
+        _ call: GRPCServerCall, _ requirement: AuthRequirement, _ record: AuthRecord?, ignoresAge: Bool = false
     ) -> GRPCStatus? {
         guard let users, record?.isEnforced == true else { return nil }
         do throws(GRPCStatus) {
             let table = try users.table(record)
             let user = try users.user(of: call, table, ignoresAge: ignoresAge)
-            return table.permits(user, need) ? nil : EtcdStatus.denied
+            return table.permits(user, requirement) ? nil : EtcdStatus.denied
         } catch { return error }
     }
 
     /// Runs the body if the caller may read: at once, or on the call's event loop after a second check. Otherwise ends
     /// the call. `record` must not be older than the data that the body sends.
     func whenPermitted(
-        _ call: GRPCServerCall, _ need: @autoclosure () -> AuthNeed, _ record: AuthRecord?,
+        _ call: GRPCServerCall, _ requirement: @autoclosure () -> AuthRequirement, _ record: AuthRecord?,
         _ body: @escaping @Sendable () -> Void
     ) {
         guard record?.isEnforced == true else { return body() }
-        let need = need()
-        guard refusal(call, need, record) != nil else { return body() }
+        let requirement = requirement()
+        guard permissionError(call, requirement, record) != nil else { return body() }
         Task { [self] in
             do throws(GRPCStatus) {
-                try await permit(call, need)
+                try await authorize(call, requirement)
                 call.eventLoop.execute(body)
             } catch { call.finish(error) }
         }
@@ -43,37 +44,40 @@ extension EtcdService {
     /// Throws unless the caller has the rights. Returns the version of the users and roles that permit the call; nil if
     /// authentication is disabled.
     @discardableResult
-    func permit(_ call: GRPCServerCall, _ need: AuthNeed, ignoresAge: Bool = false) async throws(GRPCStatus) -> UInt64?
+    func authorize(_ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool = false) async throws(GRPCStatus) -> UInt64?
     {
-        do throws(GRPCStatus) { return try await check(call, need, ignoresAge: ignoresAge) } catch let refused {
+        do throws(GRPCStatus) { return try await authorizeLocally(call, requirement, ignoresAge: ignoresAge) } catch let refused {
             do throws(ProposeError) { try await replica.barrier() } catch {
                 // This member may be too stale to know the token. Reports the barrier's error instead of
                 // `invalidToken`, so that the client keeps its token.
                 throw refused == EtcdStatus.invalidToken ? EtcdStatus.status(error) : refused
             }
-            return try await check(call, need, ignoresAge: ignoresAge)
+            return try await authorizeLocally(call, requirement, ignoresAge: ignoresAge)
         }
     }
 
-    private func check(_ call: GRPCServerCall, _ need: AuthNeed, ignoresAge: Bool) async throws(GRPCStatus) -> UInt64? {
+    /// Like `authorize`, but checks only against this member's current state.
+    private func authorizeLocally(_ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool) async throws(GRPCStatus) -> UInt64? {
         guard let users, let record = replica.auth, record.isEnforced else { return nil }
         let table = try users.table(record)
         let user = try users.user(of: call, table, ignoresAge: ignoresAge)
-        guard table.permits(user, need) else { throw EtcdStatus.denied }
+        guard table.permits(user, requirement) else { throw EtcdStatus.denied }
         guard !table.isRoot(user) else { return record.version }
-        for id in need.readLeases.union(need.writtenLeases) {
-            let (lease, _) = try await asking { () async throws(ProposeError) in try await replica.lease(id) }
+        // A request that touches a lease also needs the rights to all keys of that lease.
+        for id in requirement.readLeases.union(requirement.writtenLeases) {
+            let (lease, _) = try await mappingErrors { () async throws(ProposeError) in try await replica.lease(id) }
             let keys = (lease?.keys ?? []).map { KeyRange($0) }
-            let ofKeys = need.writtenLeases.contains(id) ? AuthNeed(writes: keys) : AuthNeed(reads: keys)
-            guard table.permits(user, ofKeys) else { throw EtcdStatus.denied }
+            let isWritten = requirement.writtenLeases.contains(id)
+            let keyRequirement = isWritten ? AuthRequirement(writes: keys) : AuthRequirement(reads: keys)
+            guard table.permits(user, keyRequirement) else { throw EtcdStatus.denied }
         }
         return record.version
     }
 
     /// Proposes a transaction if the caller may run it.
     func transact(_ txn: Txn, for call: GRPCServerCall) async throws(GRPCStatus) -> TxnResult {
-        let need = AuthNeed(txn)
-        return try await transact(txn) { () async throws(GRPCStatus) in try await permit(call, need) }
+        let requirement = AuthRequirement(txn)
+        return try await transact(txn) { () async throws(GRPCStatus) in try await authorize(call, requirement) }
     }
 
     /// Proposes a transaction under the version of users and roles that `permission` returns, and repeats both steps if
@@ -92,25 +96,25 @@ extension EtcdService {
 
     /// The current version of the users and roles, for a transaction that is already authorized; nil if authentication
     /// is disabled.
-    var enforcedVersion: UInt64? { replica.auth.flatMap { $0.isEnforced ? $0.version : nil } }
+    var enforcedAuthVersion: UInt64? { replica.auth.flatMap { $0.isEnforced ? $0.version : nil } }
 }
 
 // MARK: Calls other than reads and writes of keys
 
 extension EtcdService {
-    typealias Needs = @Sendable ([UInt8]) throws(GRPCStatus) -> AuthNeed
+    typealias RequirementDecoder = @Sendable ([UInt8]) throws(GRPCStatus) -> AuthRequirement
 
     /// Serves a unary call if the caller has the rights that `needs` derives from the request. With `catchesUp`, the
     /// member first applies all committed changes of users and roles. Calls that must work without a leader pass false.
-    func guarded(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping Unary, needs: @escaping Needs) {
-        guard users != nil else { return unary(call, body) }
-        unary(call) { [self] (call, message) throws(GRPCStatus) in
+    func serveAuthorized(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping UnaryHandler, needs: @escaping RequirementDecoder) {
+        guard users != nil else { return serveUnary(call, body) }
+        serveUnary(call) { [self] (call, message) throws(GRPCStatus) in
             guard catchesUp || replica.auth?.isEnforced == true else { return try body(call, message) }
-            let need = try needs(message)
+            let requirement = try needs(message)
             Task { [self] in
                 do throws(GRPCStatus) {
-                    if catchesUp { try await asking { () async throws(ProposeError) in try await replica.barrier() } }
-                    try await permit(call, need)
+                    if catchesUp { try await readBarrier() }
+                    try await authorize(call, requirement)
                 } catch { return call.finish(error) }
                 call.eventLoop.execute {
                     do throws(GRPCStatus) { try body(call, message) } catch { call.finish(error) }
@@ -120,56 +124,58 @@ extension EtcdService {
     }
 
     /// Serves a unary call to users with the role `root`.
-    func forRoot(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping Unary) {
-        guarded(call, catchesUp: catchesUp, body) { _ in .root }
+    func serveRootOnly(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping UnaryHandler) {
+        serveAuthorized(call, catchesUp: catchesUp, body) { _ in .root }
     }
 }
 
-/// The rights that requests need.
-enum EtcdNeeds {
-    static func user(_ message: [UInt8]) -> AuthNeed { AuthNeed() }
+/// Derives from an encoded request the rights that its caller needs.
+enum RequiredRights {
+    /// Any authenticated user may make the call.
+    static func anyUser(_ message: [UInt8]) -> AuthRequirement { AuthRequirement() }
 
     /// Revoking a lease deletes its keys.
-    static func revoke(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
-        var need = AuthNeed()
-        need.writtenLeases = [LeaseID(rawValue: try EtcdRequests.numbers(message)[1] ?? 0)]
-        return need
+    static func revoke(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
+        var requirement = AuthRequirement()
+        requirement.writtenLeases = [LeaseID(rawValue: try EtcdRequests.integerFields(message)[1] ?? 0)]
+        return requirement
     }
 
-    static func timeToLive(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
-        let numbers = try EtcdRequests.numbers(message)
-        var need = AuthNeed()
-        if numbers[2] ?? 0 != 0 { need.readLeases = [LeaseID(rawValue: numbers[1] ?? 0)] }
-        return need
+    static func timeToLive(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
+        let integers = try EtcdRequests.integerFields(message)
+        var requirement = AuthRequirement()
+        let wantsKeys = (integers[2] ?? 0) != 0
+        if wantsKeys { requirement.readLeases = [LeaseID(rawValue: integers[1] ?? 0)] }
+        return requirement
     }
 
     /// Leader and Observe read the keys below the election's name.
-    static func observer(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
-        AuthNeed(reads: [.prefix(EtcdCandidacy.prefix(try EtcdRequests.bytes(1, message)))])
+    static func observer(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
+        AuthRequirement(reads: [.prefix(EtcdCandidacy.prefix(try EtcdRequests.bytes(1, message)))])
     }
 
     /// Lock and Campaign also write a key there, with a lease.
-    static func candidate(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
-        var need = try observer(message)
-        need.writes = need.reads
-        if let lease = try EtcdRequests.numbers(message)[2], lease != 0 {
-            need.writtenLeases = [LeaseID(rawValue: lease)]
+    static func candidate(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
+        var requirement = try observer(message)
+        requirement.writes = requirement.reads
+        if let lease = try EtcdRequests.integerFields(message)[2], lease != 0 {
+            requirement.writtenLeases = [LeaseID(rawValue: lease)]
         }
-        return need
+        return requirement
     }
 
-    static func unlock(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
-        AuthNeed(writes: [KeyRange(Key(try EtcdRequests.bytes(1, message)))])
+    static func unlock(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
+        AuthRequirement(writes: [KeyRange(Key(try EtcdRequests.bytes(1, message)))])
     }
 
-    /// Proclaim and Resign compare and write the leader's key.
-    static func leader(_ message: [UInt8]) throws(GRPCStatus) -> AuthNeed {
+    /// Proclaim and Resign compare and write the leader's key. Their field 1 is a `LeaderKey` (2 key, 4 lease).
+    static func leader(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
         let leader = try EtcdRequests.bytes(1, message)
         let key = KeyRange(Key(try EtcdRequests.bytes(2, leader)))
-        var need = AuthNeed(reads: [key], writes: [key])
-        if let lease = try EtcdRequests.numbers(leader)[4], lease != 0 {
-            need.writtenLeases = [LeaseID(rawValue: lease)]
+        var requirement = AuthRequirement(reads: [key], writes: [key])
+        if let lease = try EtcdRequests.integerFields(leader)[4], lease != 0 {
+            requirement.writtenLeases = [LeaseID(rawValue: lease)]
         }
-        return need
+        return requirement
     }
 }

@@ -17,18 +17,18 @@ import Synchronization
 /// Limits the snapshots that are being made or sent.
 final class SnapshotSlots: Sendable {
     static let slotsMax = 2
-    private let taken = Mutex(0)
+    private let inUse = Mutex(0)
 
     /// Takes a slot; nil if all are in use.
-    func take() -> SnapshotSlot? {
-        taken.withLock { taken in
-            guard taken < Self.slotsMax else { return nil }
-            taken += 1
+    func acquire() -> SnapshotSlot? {
+        inUse.withLock { inUse in
+            guard inUse < Self.slotsMax else { return nil }
+            inUse += 1
             return SnapshotSlot(self)
         }
     }
 
-    fileprivate func giveBack() { taken.withLock { $0 -= 1 } }
+    fileprivate func release() { inUse.withLock { $0 -= 1 } }
 }
 
 /// The permission to produce one snapshot. It is held until the work ends, even if the client disconnects earlier.
@@ -38,32 +38,32 @@ final class SnapshotSlot: Sendable {
 
     fileprivate init(_ slots: SnapshotSlots) { self.slots = slots }
 
-    func giveBack() { if isHeld.exchange(false, ordering: .relaxed) { slots.giveBack() } }
+    func release() { if isHeld.exchange(false, ordering: .relaxed) { slots.release() } }
 
-    deinit { giveBack() }
+    deinit { release() }
 }
 
 extension EtcdService {
     func snapshot(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         guard !replica.isQuarantined else { throw EtcdStatus.corrupt }
-        guard let slot = snapshotSlots.take() else {
+        guard let slot = snapshotSlots.acquire() else {
             throw EtcdStatus.tooManySnapshots
         }
         Task { [self] in
             guard let export = await replica.export() else { return call.finish(EtcdStatus.stopped) }
             // The state may have been replaced since the call was permitted.
-            if let refused = refusal(call, .root, export.snapshot.view.auth) { return call.finish(refused) }
+            if let refused = permissionError(call, .root, export.snapshot.view.auth) { return call.finish(refused) }
             NIOThreadPool.singleton.submit { [self] state in
                 guard case .active = state else { return call.finish(EtcdStatus.stopped) }
                 do {
                     var writer = SnapshotWriter(export) { !call.isClosed }
                     let plan = try writer.plan()
-                    let stream = SnapshotStream(self, call, slot, bytes: plan.bytes)
+                    let stream = SnapshotStream(self, call, slot, totalBytes: plan.bytes)
                     try writer.write(plan) { try stream.deliver($0) }
                     try stream.end()
                 } catch {
                     guard !call.isClosed else { return }
-                    replica.configuration.logger.error("snapshot", metadata: ["error": "\(error)"])
+                    replica.configuration.logger.error("cannot create a snapshot", metadata: ["error": "\(error)"])
                     call.finish(EtcdStatus.corruptSnapshot)
                 }
             }
@@ -101,47 +101,49 @@ private final class SnapshotStream: @unchecked Sendable {
     /// Size of one message.
     private static let pieceBytes = BoltWriter.pieceBytes
     /// The maximum number of bytes that may be queued for the client before the thread waits.
-    private static let aheadBytesMax = 4 << 20
-    /// How long the thread waits for the client at a time. `waitsMillisecondsMax` limits the sum of these waits.
+    private static let queuedBytesMax = 4 << 20
+    /// How long the thread waits for the client at a time. `totalWaitMillisecondsMax` limits the sum of these waits.
     private static let waitMilliseconds = 200
-    private static let waitsMillisecondsMax: Int64 = 5000
+    private static let totalWaitMillisecondsMax: Int64 = 5000
 
     /// State shared by the thread and the event loop. No disk access happens under this lock: the event loop has other
     /// calls.
     private struct State {
         /// The spool for pieces that have to wait; nil while all were sent directly.
         var spool: SnapshotSpool?
-        /// The bytes that the thread has written to the spool. `taken` counts those that the event loop has read from
-        /// it.
-        var written = 0
-        var taken = 0
+        /// The bytes that the thread has written to the spool.
+        var spoolBytesWritten = 0
+        /// The bytes that the event loop has read from the spool.
+        var spoolBytesRead = 0
+        /// The bytes of the file that were sent, directly or from the spool.
         var sent = 0
         /// The digest that follows the last piece; nil until it is computed.
         var digest: [UInt8]?
-        var stall: Scheduled<Void>?
+        /// The timer that aborts the call if the client stops reading.
+        var stallTimer: Scheduled<Void>?
     }
     private let service: EtcdService
     private let call: GRPCServerCall
     private let slot: SnapshotSlot
-    private let bytes: Int
+    private let totalBytes: Int
     private let state = Mutex(State())
     private let writable = DispatchSemaphore(value: 0)
     private let digest = SnapshotDigest()
     // The milliseconds that the thread has waited for the client so far. Only the thread uses this.
-    private var waited: Int64 = 0
+    private var waitedMilliseconds: Int64 = 0
 
-    init(_ service: EtcdService, _ call: GRPCServerCall, _ slot: SnapshotSlot, bytes: Int) {
+    init(_ service: EtcdService, _ call: GRPCServerCall, _ slot: SnapshotSlot, totalBytes: Int) {
         self.service = service
         self.call = call
         self.slot = slot
-        self.bytes = bytes
+        self.totalBytes = totalBytes
     }
 
     /// Called by the thread with the next piece.
     func deliver(_ piece: UnsafeRawBufferPointer) throws {
-        guard !call.isClosed else { throw SnapshotUnwanted() }
+        guard !call.isClosed else { throw SnapshotCancelled() }
         let isDirect = state.withLock { $0.spool == nil }
-        guard isDirect, isTaken() else { return try putAside(piece) }
+        guard isDirect, waitForClientCapacity() else { return try appendToSpool(piece) }
         for start in stride(from: 0, to: piece.count, by: Self.pieceBytes) {
             let (message, blob) = send(
                 UnsafeRawBufferPointer(rebasing: piece[start..<min(start + Self.pieceBytes, piece.count)]))
@@ -151,34 +153,35 @@ private final class SnapshotStream: @unchecked Sendable {
 
     /// Called by the thread after the last piece.
     func end() throws {
-        let whole = digest.finish()
+        let fileDigest = digest.finish()
         let isDirect = state.withLock { state in
-            state.digest = whole
+            state.digest = fileDigest
             return state.spool == nil
         }
         if isDirect { finish() }
     }
 
-    /// True when the client can take more, now or after a short wait; false when the spool must take the rest.
-    private func isTaken() -> Bool {
-        while call.pendingBytes >= Self.aheadBytesMax, !call.isClosed {
-            let left = Self.waitsMillisecondsMax - waited
-            guard left > 0 else { return false }
-            let before = call.pendingBytes
+    /// Blocks briefly until the client can take more. Returns false if it cannot, so that the rest must be spooled.
+    private func waitForClientCapacity() -> Bool {
+        while call.pendingBytes >= Self.queuedBytesMax, !call.isClosed {
+            let millisecondsLeft = Self.totalWaitMillisecondsMax - waitedMilliseconds
+            guard millisecondsLeft > 0 else { return false }
+            let pendingBefore = call.pendingBytes
             call.onWritable { [writable] in writable.signal() }
             let began = DispatchTime.now().uptimeNanoseconds
-            let limit = DispatchTime.now() + .milliseconds(min(Self.waitMilliseconds, Int(left)))
+            let limit = DispatchTime.now() + .milliseconds(min(Self.waitMilliseconds, Int(millisecondsLeft)))
             let isWritable = writable.wait(timeout: limit) == .success
-            waited += Int64((DispatchTime.now().uptimeNanoseconds - began) / 1_000_000)
-            guard isWritable || call.pendingBytes < before else { return false }
+            waitedMilliseconds += Int64((DispatchTime.now().uptimeNanoseconds - began) / 1_000_000)
+            guard isWritable || call.pendingBytes < pendingBefore else { return false }
         }
         return true
     }
 
-    private func putAside(_ piece: UnsafeRawBufferPointer) throws {
+    /// Appends a piece to the spool. The first such piece creates the spool and starts the sending from it.
+    private func appendToSpool(_ piece: UnsafeRawBufferPointer) throws {
         let directory = service.configuration.snapshotDirectory ?? service.replica.configuration.dataDirectory
-        let (known, offset) = state.withLock { ($0.spool, $0.written) }
-        let spool = try known ?? SnapshotSpool(in: directory)
+        let (existingSpool, offset) = state.withLock { ($0.spool, $0.spoolBytesWritten) }
+        let spool = try existingSpool ?? SnapshotSpool(in: directory)
         try spool.write(piece, at: offset)
         for start in stride(from: 0, to: piece.count, by: Self.pieceBytes) {
             let part = Array(piece[start..<min(start + Self.pieceBytes, piece.count)])
@@ -186,21 +189,22 @@ private final class SnapshotStream: @unchecked Sendable {
         }
         state.withLock { state in
             state.spool = spool
-            state.written += piece.count
+            state.spoolBytesWritten += piece.count
         }
-        if known == nil { awaitClient() }
+        if existingSpool == nil { drainSpoolWhenWritable() }
     }
 
-    /// Returns the message, and the position of the piece in it.
-    private func send(_ piece: UnsafeRawBufferPointer) -> ([UInt8], Range<Int>) {
+    /// Sends a piece of the file. Returns the message, and the position of the piece in it.
+    private func send(_ piece: UnsafeRawBufferPointer) -> (message: [UInt8], blob: Range<Int>) {
         let sent = state.withLock { state in
             state.sent += piece.count
             return state.sent
         }
-        return send(piece, remaining: bytes - sent)
+        return send(piece, remaining: totalBytes - sent)
     }
 
-    private func send(_ blob: UnsafeRawBufferPointer, remaining: Int) -> ([UInt8], Range<Int>) {
+    /// Sends one `SnapshotResponse`. `remaining` is the number of bytes of the file after this blob.
+    private func send(_ blob: UnsafeRawBufferPointer, remaining: Int) -> (message: [UInt8], blob: Range<Int>) {
         var writer = ProtobufWriter(capacity: blob.count + 128)
         service.header().write(&writer)
         writer.int(2, max(0, remaining))
@@ -214,30 +218,31 @@ private final class SnapshotStream: @unchecked Sendable {
     /// Sends the digest and ends the call. Frees the slot once the call is writable again, so that a client that asks
     /// for the next snapshot right away is not refused.
     private func finish() {
-        (state.withLock { $0.digest ?? [] }).withUnsafeBytes { _ = send($0, remaining: 0) }
-        giveUpLater()
+        let fileDigest: [UInt8] = state.withLock { $0.digest ?? [] }
+        fileDigest.withUnsafeBytes { _ = send($0, remaining: 0) }
+        startStallTimer()
         call.onWritable { [self] in
-            state.withLock { $0.stall }?.cancel()
-            slot.giveBack()
+            state.withLock { $0.stallTimer }?.cancel()
+            slot.release()
         }
         call.finish()
     }
 }
 
-/// SHA-256 of pieces in their order, on its own thread.
+/// Computes the SHA-256 of the pieces in their order, on a queue of its own.
 private final class SnapshotDigest: @unchecked Sendable {
     /// The maximum number of pieces that wait to be hashed.
     private static let waitingMax = 128
     private let queue = DispatchQueue(label: "snapshot-digest")
-    private let room = DispatchSemaphore(value: waitingMax)
+    private let freeSlots = DispatchSemaphore(value: waitingMax)
     /// Used by the queue only.
     private var hash = SHA256()
 
     func add(_ bytes: [UInt8], _ part: Range<Int>) {
-        room.wait()
+        freeSlots.wait()
         queue.async { [self] in
             hash.update(data: bytes[part])
-            room.signal()
+            freeSlots.signal()
         }
     }
 
@@ -247,19 +252,22 @@ private final class SnapshotDigest: @unchecked Sendable {
 // MARK: Sending from the spool
 
 extension SnapshotStream {
-    private func pump() {
+    /// Sends spooled pieces for as long as the client takes them. Runs on the call's event loop.
+    private func drainSpool() {
         while !call.isClosed {
-            guard call.isWritable else { return awaitClient() }
+            guard call.isWritable else { return drainSpoolWhenWritable() }
             do {
-                let (spool, start, end, isLast) = state.withLock { ($0.spool, $0.taken, $0.written, $0.digest != nil) }
+                let (spool, start, end, isComplete) = state.withLock {
+                    ($0.spool, $0.spoolBytesRead, $0.spoolBytesWritten, $0.digest != nil)
+                }
                 if let spool, start < end {
                     let piece = try spool.read(at: start, min(Self.pieceBytes, end - start))
-                    state.withLock { $0.taken += piece.count }
+                    state.withLock { $0.spoolBytesRead += piece.count }
                     piece.withUnsafeBytes { _ = send($0) }
                     continue
                 }
                 // The client has read all that is spooled. If the thread is still writing, polls again shortly.
-                guard isLast else { return lookAgain() }
+                guard isComplete else { return pollSpoolLater() }
                 return finish()
             } catch {
                 return call.finish(EtcdStatus.corruptSnapshot)
@@ -267,22 +275,23 @@ extension SnapshotStream {
         }
     }
 
-    private func lookAgain() { call.eventLoop.scheduleTask(in: .milliseconds(2)) { [self] in pump() } }
+    private func pollSpoolLater() { call.eventLoop.scheduleTask(in: .milliseconds(2)) { [self] in drainSpool() } }
 
-    /// Resumes when the client reads more. Aborts the call if the client reads nothing for `snapshotStall`.
-    private func awaitClient() {
-        giveUpLater()
+    /// Resumes when the client reads more. Aborts the call if the client reads nothing for `snapshotStallTimeout`.
+    private func drainSpoolWhenWritable() {
+        startStallTimer()
         call.onWritable { [self] in
-            state.withLock { $0.stall }?.cancel()
-            pump()
+            state.withLock { $0.stallTimer }?.cancel()
+            drainSpool()
         }
     }
 
-    private func giveUpLater() {
-        let before = call.pendingBytes
-        let stall = call.eventLoop.scheduleTask(in: service.configuration.snapshotStall) { [self] in
-            if call.pendingBytes < before { giveUpLater() } else { call.abort() }
+    /// Starts the timer that aborts the call. The timer restarts itself if the client has read anything meanwhile.
+    private func startStallTimer() {
+        let pendingBefore = call.pendingBytes
+        let stallTimer = call.eventLoop.scheduleTask(in: service.configuration.snapshotStallTimeout) { [self] in
+            if call.pendingBytes < pendingBefore { startStallTimer() } else { call.abort() }
         }
-        state.withLock { $0.stall = stall }
+        state.withLock { $0.stallTimer = stallTimer }
     }
 }

@@ -19,7 +19,7 @@ package struct EtcdConfiguration: Sendable {
     package var clusterID: UInt64
     /// The prefix of the keys that outside clients may read but not write, if any.
     package var readOnlyPrefix: Key?
-    /// The client URLs of a member that has not entered them itself; empty when unknown.
+    /// The client URLs of a member that has not published them itself; empty when unknown.
     package var clientURLs: @Sendable (ReplicaMember) -> [String] = { _ in [] }
     /// This member's client URLs, for the directory.
     package var advertisedURLs: [String] = []
@@ -28,7 +28,7 @@ package struct EtcdConfiguration: Sendable {
     /// Whether the metrics also measure the duration of calls.
     package var measuresCalls = false
     /// A snapshot call is aborted if its client reads nothing for this time.
-    package var snapshotStall = TimeAmount.seconds(30)
+    package var snapshotStallTimeout = TimeAmount.seconds(30)
     /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
     /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction has a lower
@@ -37,6 +37,7 @@ package struct EtcdConfiguration: Sendable {
     package static let operationsMax = 128
     /// Larger requests that write are refused.
     package var requestBytesMax = EtcdConfiguration.requestBytesMax
+    /// 1.5 MiB, as in etcd.
     package static let requestBytesMax = 3 << 19
     /// The maximum number of concurrent calls on one connection.
     package var streamsMax = EtcdConfiguration.streamsMax
@@ -60,18 +61,18 @@ package final class EtcdService: GRPCService {
     let users: EtcdUsers?
     let leaderWatch: LeaderWatch
     let snapshotSlots = SnapshotSlots()
-    let eventBytes = EventBytes()
+    let encodedEvents = EncodedEventCache()
     let healthWatch: HealthWatch
-    private let calls: CallMetrics
+    private let callMetrics: CallMetrics
     private let isWitness: Bool
     /// Whether this witness has already logged that it refuses a call.
-    private let hasSentOn = Atomic<Bool>(false)
+    private let hasLoggedWitnessRefusal = Atomic<Bool>(false)
 
     /// The calls are counted in `metrics`.
     package init(
         _ replica: Replica, _ configuration: EtcdConfiguration, metrics: MetricsRegistry = MetricsRegistry()
     ) {
-        calls = CallMetrics(metrics, isExtensive: configuration.measuresCalls)
+        callMetrics = CallMetrics(metrics, measuresDurations: configuration.measuresCalls)
         self.replica = replica
         self.configuration = configuration
         users = configuration.users.map { EtcdUsers($0) }
@@ -81,15 +82,16 @@ package final class EtcdService: GRPCService {
     }
 
     package func handle(_ call: GRPCServerCall) {
-        calls.note(call)
+        callMetrics.track(call)
         guard leaderWatch.admit(call) else { return call.finish(EtcdStatus.noLeader) }
         let path = call.path
-        guard !isWitness || isAnsweredByWitness(path) else { return sendOn(call) }
-        guard let slash = path.dropFirst().firstIndex(of: "/") else { return unknown(call) }
+        guard !isWitness || isAnsweredByWitness(path) else { return rejectOnWitness(call) }
+        guard let slash = path.dropFirst().firstIndex(of: "/") else { return rejectUnknownMethod(call) }
         let method = path[path.index(after: slash)...]
         switch path[path.startIndex..<slash] {
         case "/etcdserverpb.KV": handleKV(call, method)
-        case "/etcdserverpb.Watch": if method == "Watch" { EtcdWatchStream(self, call).begin() } else { unknown(call) }
+        case "/etcdserverpb.Watch":
+            if method == "Watch" { EtcdWatchStream(self, call).begin() } else { rejectUnknownMethod(call) }
         case "/etcdserverpb.Lease": handleLease(call, method)
         case "/etcdserverpb.Cluster": handleCluster(call, method)
         case "/etcdserverpb.Maintenance": handleMaintenance(call, method)
@@ -97,19 +99,20 @@ package final class EtcdService: GRPCService {
         case "/v3lockpb.Lock": handleLock(call, method)
         case "/v3electionpb.Election": handleElection(call, method)
         case "/grpc.health.v1.Health": handleHealth(call, method)
-        default: unknown(call)
+        default: rejectUnknownMethod(call)
         }
     }
 
-    /// Whether a witness serves this call. It serves only monitoring calls; all others need keys or a log entry.
+    /// Whether a witness (a member that votes but stores no keys) serves this call. It serves only monitoring calls;
+    /// all others need keys or a log entry.
     private func isAnsweredByWitness(_ path: String) -> Bool {
         path == "/etcdserverpb.Maintenance/Status" || path.hasPrefix("/grpc.health.v1.Health/")
     }
 
     /// Refuses a call on a witness. The error text is the only one that makes etcd's clients retry even a write on
     /// another member.
-    private func sendOn(_ call: GRPCServerCall) {
-        if !hasSentOn.exchange(true, ordering: .relaxed) {
+    private func rejectOnWitness(_ call: GRPCServerCall) {
+        if !hasLoggedWitnessRefusal.exchange(true, ordering: .relaxed) {
             replica.configuration.logger.notice(
                 "refusing a client's request for keys: this member is a witness and has none",
                 metadata: ["call": "\(call.path)"])
@@ -119,86 +122,93 @@ package final class EtcdService: GRPCService {
 
     private func handleKV(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Range": unary(call, range)
-        case "RangeStream": unary(call, rangeStream)
-        case "Put": unary(call, put)
-        case "DeleteRange": unary(call, delete)
-        case "Txn": unary(call, txn)
-        case "Compact": forRoot(call, compact)
-        default: unknown(call)
+        case "Range": serveUnary(call, range)
+        case "RangeStream": serveUnary(call, rangeStream)
+        case "Put": serveUnary(call, put)
+        case "DeleteRange": serveUnary(call, delete)
+        case "Txn": serveUnary(call, txn)
+        case "Compact": serveRootOnly(call, compact)
+        default: rejectUnknownMethod(call)
         }
     }
 
     private func handleLease(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "LeaseGrant": guarded(call, catchesUp: false, grant, needs: EtcdNeeds.user)
-        case "LeaseRevoke": guarded(call, revoke, needs: EtcdNeeds.revoke)
+        case "LeaseGrant": serveAuthorized(call, catchesUp: false, grant, needs: RequiredRights.anyUser)
+        case "LeaseRevoke": serveAuthorized(call, revoke, needs: RequiredRights.revoke)
         case "LeaseKeepAlive": keepAlive(call)
-        case "LeaseTimeToLive": guarded(call, timeToLive, needs: EtcdNeeds.timeToLive)
-        case "LeaseLeases": guarded(call, leases, needs: EtcdNeeds.user)
-        default: unknown(call)
+        case "LeaseTimeToLive": serveAuthorized(call, timeToLive, needs: RequiredRights.timeToLive)
+        case "LeaseLeases": serveAuthorized(call, leases, needs: RequiredRights.anyUser)
+        default: rejectUnknownMethod(call)
         }
     }
 
     private func handleCluster(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "MemberList": unary(call, memberList)
-        case "MemberAdd": forRoot(call, memberAdd)
-        case "MemberUpdate": forRoot(call, memberUpdate)
-        case "MemberRemove": forRoot(call, memberRemove)
-        case "MemberPromote": forRoot(call, memberPromote)
-        default: unknown(call)
+        case "MemberList": serveUnary(call, memberList)
+        case "MemberAdd": serveRootOnly(call, memberAdd)
+        case "MemberUpdate": serveRootOnly(call, memberUpdate)
+        case "MemberRemove": serveRootOnly(call, memberRemove)
+        case "MemberPromote": serveRootOnly(call, memberPromote)
+        default: rejectUnknownMethod(call)
         }
     }
 
     private func handleMaintenance(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Status": unary(call, status)
-        case "Alarm": unary(call, alarm)
-        case "Defragment": forRoot(call, catchesUp: false, nothing)
-        case "Hash": forRoot(call, catchesUp: false, hash)
-        case "HashKV": forRoot(call, catchesUp: false, hashKV)
-        case "Snapshot": forRoot(call, catchesUp: false, snapshot)
-        case "MoveLeader": forRoot(call, catchesUp: false, moveLeader)
-        case "Downgrade": unary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.noDowngrade }
-        default: unknown(call)
+        case "Status": serveUnary(call, status)
+        case "Alarm": serveUnary(call, alarm)
+        case "Defragment": serveRootOnly(call, catchesUp: false, replyEmpty)
+        case "Hash": serveRootOnly(call, catchesUp: false, hash)
+        case "HashKV": serveRootOnly(call, catchesUp: false, hashKV)
+        case "Snapshot": serveRootOnly(call, catchesUp: false, snapshot)
+        case "MoveLeader": serveRootOnly(call, catchesUp: false, moveLeader)
+        case "Downgrade": serveUnary(call) { _, _ throws(GRPCStatus) in throw EtcdStatus.noDowngrade }
+        default: rejectUnknownMethod(call)
         }
     }
 
     private func handleHealth(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
-        case "Check": unary(call, health)
-        case "Watch": unary(call, healthWatch)
-        default: unknown(call)
+        case "Check": serveUnary(call, health)
+        case "Watch": serveUnary(call, watchHealth)
+        default: rejectUnknownMethod(call)
         }
     }
 
-    func unknown(_ call: GRPCServerCall) {
+    func rejectUnknownMethod(_ call: GRPCServerCall) {
         call.finish(EtcdStatus.unknownMethod(call.path))
     }
 
-    typealias Unary = @Sendable (GRPCServerCall, [UInt8]) throws(GRPCStatus) -> Void
+    typealias UnaryHandler = @Sendable (GRPCServerCall, [UInt8]) throws(GRPCStatus) -> Void
 
-    func unary(_ call: GRPCServerCall, _ body: @escaping Unary) {
+    /// Passes the call's single request message to `body`, which must reply. A thrown status ends the call.
+    func serveUnary(_ call: GRPCServerCall, _ body: @escaping UnaryHandler) {
         call.onUnary { message in
             do throws(GRPCStatus) { try body(call, message) } catch { call.finish(error) }
         }
     }
 
     /// Answers a call from a task of its own. For rare calls that have to wait.
-    func task(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
+    func replyAsync(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
         Task {
             do throws(GRPCStatus) { call.reply(try await body()) } catch { call.finish(error) }
         }
     }
 
-    /// Converts the replica's errors to statuses.
-    func asking<T: Sendable>(
+    /// Runs a request to the replica, and converts its error to a gRPC status.
+    func mappingErrors<T: Sendable>(
         _ body: @Sendable () async throws(ProposeError) -> T
     ) async throws(GRPCStatus) -> T {
         do throws(ProposeError) { return try await body() } catch { throw EtcdStatus.status(error) }
     }
 
+    /// Waits until this member has applied every change that was committed before the call.
+    func readBarrier() async throws(GRPCStatus) {
+        try await mappingErrors { () async throws(ProposeError) in try await replica.barrier() }
+    }
+
+    /// A response header with `revision`, or with the store's current revision if that is nil.
     func header(_ revision: Revision? = nil) -> EtcdHeader {
         let standing = replica.standing
         return EtcdHeader(
@@ -206,7 +216,7 @@ package final class EtcdService: GRPCService {
             revision: revision ?? standing.revision, term: standing.term)
     }
 
-    func nothing(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
+    func replyEmpty(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         call.reply(ProtobufWriter.response(header()))
     }
 }

@@ -17,6 +17,7 @@ enum EtcdStatus {
     static let duplicateKey = invalid("duplicate key given in txn request")
     static let tooLarge = invalid("request is too large")
     static let badURLs = invalid("given member URLs are invalid")
+    /// A client tried to write under `EtcdConfiguration.readOnlyPrefix`.
     static let readOnly = GRPCStatus(.permissionDenied, "etcdserver: permission denied")
     static let leaseNotFound = GRPCStatus(.notFound, "etcdserver: requested lease not found")
     static let leaseExists = precondition("lease already exists")
@@ -41,6 +42,7 @@ enum EtcdStatus {
     static let oneWitness = precondition("the cluster has a witness already")
     static let noAuth = unsupported("users and roles are not supported: access is by client certificate")
     static let noDowngrade = unsupported("downgrade is not supported")
+    /// A client tried to raise an alarm.
     static let noAlarmByHand = unsupported("alarms are raised by the store itself")
     /// This member's state is quarantined, and a replacement is being fetched from the leader.
     static let corrupt = GRPCStatus(.dataLoss, "etcdserver: corrupt cluster")
@@ -105,6 +107,7 @@ enum EtcdStatus {
 
     private static func unsupported(_ text: String) -> GRPCStatus { GRPCStatus(.unimplemented, "etcdserver: \(text)") }
 
+    /// Only marks a text as a cancel reason, for the test that compares this file with the documentation.
     private static func reason(_ text: String) -> String { text }
 
     static func malformed(_ error: ProtobufError) -> GRPCStatus {
@@ -126,7 +129,7 @@ enum EtcdStatus {
 
     static func status(_ error: ProposeError) -> GRPCStatus {
         switch error {
-        // Clients' writes carry no fence; a fenced write was not executed.
+        // Writes of etcd clients are never fenced (tied to a leadership). Like `noLeader`, it means "not executed".
         case .noLeader, .fenced: noLeader
         case .unknownOutcome: timeout
         case .tooLarge: tooLarge

@@ -10,7 +10,7 @@ import Synchronization
 
 /// The settings of users and roles.
 package struct EtcdUserSettings: Sendable {
-    /// A token ends when it was not used for this time.
+    /// A token expires when it has not been used for this time.
     package var tokenSeconds: Int64 = 300
     /// Whether the common name of a client certificate names the user of a call without a token.
     package var trustsCommonNames = false
@@ -20,10 +20,12 @@ package struct EtcdUserSettings: Sendable {
     package init() {}
 }
 
+/// Authenticates the callers of one `EtcdService`.
 final class EtcdUsers: Sendable {
     private static let hashThreads = 2
     /// Further logins and password changes are refused while this many wait for a thread.
     private static let hashesWaitingMax = 64
+    /// Lowers the scheduling priority of the hashing threads.
     private static let niceness: Int32 = 5
     private static let threads: NIOThreadPool = {
         let pool = NIOThreadPool(numberOfThreads: hashThreads)
@@ -32,23 +34,26 @@ final class EtcdUsers: Sendable {
     }()
 
     let settings: EtcdUserSettings
+    /// The last decoded table, and the hash of the record that it came from.
     private let decoded = Mutex<(hash: UInt64?, table: AuthTable)>((nil, AuthTable()))
-    private let uses: Mutex<TokenUses>
+    private let tokenUses: Mutex<TokenUses>
     /// The tokens of open calls that came through a gateway, since those calls have no gRPC metadata. Each entry
     /// retains its call, so that no other call can get the same `ObjectIdentifier`.
-    private let presented = Mutex<[ObjectIdentifier: (call: GRPCServerCall, token: String)]>([:])
+    private let gatewayTokens = Mutex<[ObjectIdentifier: (call: GRPCServerCall, token: String)]>([:])
     private let hashesWaiting = Atomic<Int>(0)
 
     init(_ settings: EtcdUserSettings) {
         self.settings = settings
-        uses = Mutex(TokenUses(lifeSeconds: settings.tokenSeconds))
+        tokenUses = Mutex(TokenUses(ttlSeconds: settings.tokenSeconds))
     }
 
+    /// Seconds since 1970.
     static var now: Int64 { Int64(time(nil)) }
 
+    /// Decodes the replicated record of users and roles, or returns the cached result.
     func table(_ record: AuthRecord?) throws(GRPCStatus) -> AuthTable {
-        let known = decoded.withLock { $0 }
-        if known.hash == record?.hash64 { return known.table }
+        let cached = decoded.withLock { $0 }
+        if cached.hash == record?.hash64 { return cached.table }
         do throws(ProtobufError) {
             let table = try AuthTable(record)
             decoded.withLock { $0 = (record?.hash64, table) }
@@ -57,30 +62,32 @@ final class EtcdUsers: Sendable {
     }
 
     /// Treats the call as if it had the token in its metadata.
-    func present(_ token: String, for call: GRPCServerCall) {
+    func attachToken(_ token: String, for call: GRPCServerCall) {
         let id = ObjectIdentifier(call)
-        presented.withLock { $0[id] = (call, token) }
-        call.onClose { [self] in presented.withLock { $0[id] = nil } }
+        gatewayTokens.withLock { $0[id] = (call, token) }
+        call.onClose { [self] in gatewayTokens.withLock { $0[id] = nil } }
     }
 
     /// The user that makes the call. A token takes precedence over a certificate. With `ignoresAge`, a token is
     /// accepted however long it was not used.
     func user(of call: GRPCServerCall, _ table: AuthTable, ignoresAge: Bool = false) throws(GRPCStatus) -> Key {
-        let given = call.metadata("token") ?? call.metadata("authorization")
-        guard let text = given ?? presented.withLock({ $0[ObjectIdentifier(call)]?.token }), !text.isEmpty else {
+        let metadataToken = call.metadata("token") ?? call.metadata("authorization")
+        guard let text = metadataToken ?? gatewayTokens.withLock({ $0[ObjectIdentifier(call)]?.token }), !text.isEmpty else {
             guard settings.trustsCommonNames, let name = call.clientCertificate?.commonName, !name.isEmpty else {
                 throw EtcdStatus.userEmpty
             }
             return Key(name)
         }
-        guard let token = AuthToken(String(text.trimmingPrefix("Bearer ")), table),
-            uses.withLock({ $0.use(token, now: Self.now) }) || ignoresAge
-        else { throw EtcdStatus.invalidToken }
+        guard let token = AuthToken(String(text.trimmingPrefix("Bearer ")), table) else {
+            throw EtcdStatus.invalidToken
+        }
+        let isUnexpired = tokenUses.withLock { $0.use(token, now: Self.now) }
+        guard isUnexpired || ignoresAge else { throw EtcdStatus.invalidToken }
         return token.user
     }
 
     /// Runs the body on a thread for password hashes, unless the client has gone by then.
-    func hashing<T: Sendable>(
+    func runOnHashThread<T: Sendable>(
         for call: GRPCServerCall, _ body: @escaping @Sendable () throws -> T
     ) async throws(GRPCStatus) -> T {
         defer { hashesWaiting.subtract(1, ordering: .relaxed) }
@@ -98,13 +105,13 @@ final class EtcdUsers: Sendable {
     }
 }
 
-/// The service as a gateway sees it for one request with an `Authorization` header.
+/// Wraps the service for one gateway request, and attaches the token of its `Authorization` header to the call.
 struct AuthorizedService: GRPCService {
     let service: EtcdService
     let token: String
 
     func handle(_ call: GRPCServerCall) {
-        service.users?.present(token, for: call)
+        service.users?.attachToken(token, for: call)
         service.handle(call)
     }
 }

@@ -6,18 +6,21 @@ import Protobuf
 /// One message of a Watch stream.
 package enum EtcdWatchRequest {
     case create(Create)
+    /// Cancels the watch with this ID.
     case cancel(Int64)
     case progress
 
     /// A requested watch.
     package struct Create: Sendable {
         var range = KeyRange.all
-        var start: Int64 = 0
+        /// The first revision to deliver; 0 for new changes only.
+        var startRevision: Int64 = 0
         var wantsProgress = false
         var wantsPrevious = false
         var wantsFragments = false
         var noPut = false
         var noDelete = false
+        /// The ID that the client chose; 0 lets the server choose.
         var id: Int64 = 0
         /// The client filters out no kind of change.
         var wantsAll: Bool { !noPut && !noDelete }
@@ -28,24 +31,24 @@ package enum EtcdWatchRequest {
     /// Decodes a watch request; nil if the message contains no known request.
     package init?(_ message: [UInt8]) throws(GRPCStatus) {
         var reader = ProtobufReader(message)
-        var found: (field: UInt32, body: ProtobufReader)?
-        try EtcdRequests.reading { () throws(ProtobufError) in
+        var request: (field: UInt32, body: ProtobufReader)?
+        try EtcdRequests.decoding { () throws(ProtobufError) in
             while try reader.next() {
-                if (1...3).contains(reader.field) { found = (reader.field, try reader.message()) }
+                if (1...3).contains(reader.field) { request = (reader.field, try reader.message()) }
             }
         }
-        switch found?.field {
-        case nil: return nil
-        case 1: self = .create(try Create(found?.body ?? reader))
-        case 2: self = .cancel(try EtcdWatchRequest.id(found?.body ?? reader))
+        guard let request else { return nil }
+        switch request.field {
+        case 1: self = .create(try Create(request.body))
+        case 2: self = .cancel(try EtcdWatchRequest.watchID(ofCancel: request.body))
         default: self = .progress
         }
     }
 
-    private static func id(_ body: ProtobufReader) throws(GRPCStatus) -> Int64 {
+    private static func watchID(ofCancel body: ProtobufReader) throws(GRPCStatus) -> Int64 {
         var reader = body
         var id: Int64 = 0
-        try EtcdRequests.reading { () throws(ProtobufError) in
+        try EtcdRequests.decoding { () throws(ProtobufError) in
             while try reader.next() {
                 if reader.field == 1 { id = try reader.int64() }
             }
@@ -55,17 +58,18 @@ package enum EtcdWatchRequest {
 }
 
 extension EtcdWatchRequest.Create {
+    /// Decodes a `WatchCreateRequest`.
     init(_ body: ProtobufReader) throws(GRPCStatus) {
         var reader = body
         var keys = EtcdRange()
         var filters: [Int64] = []
         var create = EtcdWatchRequest.Create()
-        try EtcdRequests.reading { () throws(ProtobufError) in
+        try EtcdRequests.decoding { () throws(ProtobufError) in
             while try reader.next() {
                 switch reader.field {
                 case 1: keys.key = try reader.byteArray()
                 case 2: keys.end = try reader.byteArray()
-                case 3: create.start = try reader.int64()
+                case 3: create.startRevision = try reader.int64()
                 case 4: create.wantsProgress = try reader.bool()
                 case 5: try reader.packedInts { filters.append($0) }
                 case 6: create.wantsPrevious = try reader.bool()
@@ -75,6 +79,7 @@ extension EtcdWatchRequest.Create {
                 }
             }
         }
+        // The values of etcd's `FilterType`: 0 is NOPUT, 1 is NODELETE.
         create.noPut = filters.contains(0)
         create.noDelete = filters.contains(1)
         // As in etcd, an empty key means the first possible one.

@@ -10,23 +10,39 @@ import Protobuf
 import Raft
 import Synchronization
 
+/// The field numbers of etcd's `WatchResponse`.
+private enum ResponseField {
+    static let watchID: UInt32 = 2
+    static let created: UInt32 = 3
+    static let canceled: UInt32 = 4
+    static let compactRevision: UInt32 = 5
+    static let cancelReason: UInt32 = 6
+    /// Set if more fragments of the same revision follow.
+    static let fragment: UInt32 = 7
+    static let events: UInt32 = 11
+}
+
 final class EtcdWatchStream: Sendable {
+    /// The watch ID of a response that belongs to no single watch.
+    private static let noWatchID: Int64 = -1
+    /// The stream ends when this many bytes wait for the client.
     static let backlogBytesMax = 32 << 20
     static let watchesMax = 10_000
-    private static let progressPause = TimeAmount.seconds(1)
+    private static let progressRetryDelay = TimeAmount.seconds(1)
 
     /// Identifies one watch of a stream uniquely; the watch's ID may be reused after its end.
-    private struct Ticket: Sendable {
+    private struct WatchHandle: Sendable {
         var id: Int64
         var serial: UInt64
     }
     private struct Watch {
         var serial: UInt64
-        var id: WatchID?
+        /// The replica's ID for the watch, which differs from the client's; nil until it is registered.
+        var replicaID: WatchID?
         /// Whether the watch has caught up with the current revision.
         var isSynced = false
         /// The version of the users and roles that last permitted a delivery.
-        var auth: UInt64?
+        var authVersion: UInt64?
     }
     private struct State {
         var watches: [Int64: Watch] = [:]
@@ -34,32 +50,33 @@ final class EtcdWatchStream: Sendable {
         var lastSerial: UInt64 = 0
         var isClosed = false
         /// Whether a progress request is still unanswered. The response must wait until all watches are synced.
-        var owesProgress = false
+        var isProgressPending = false
         /// Whether a retry of the progress request is scheduled, because its read barrier failed.
-        var asksAgain = false
+        var isProgressRetryScheduled = false
         /// Whether the pending progress response can be sent now.
-        var canPay: Bool { owesProgress && watches.values.allSatisfy(\.isSynced) }
+        var canSendProgress: Bool { isProgressPending && watches.values.allSatisfy(\.isSynced) }
 
-        private mutating func freeID() -> Int64 {
+        private mutating func allocateID() -> Int64 {
             while watches[nextID] != nil { nextID += 1 }
             defer { nextID += 1 }
             return nextID
         }
 
-        mutating func begin(_ requestedID: Int64) -> Result<Ticket, Refusal> {
+        /// Adds a watch under the requested ID, or under a free one if that is 0.
+        mutating func addWatch(_ requestedID: Int64) -> Result<WatchHandle, Refusal> {
             guard watches[requestedID] == nil || requestedID == 0 else {
                 return .failure(Refusal(reason: EtcdStatus.duplicateWatch))
             }
             guard watches.count < EtcdWatchStream.watchesMax else {
                 return .failure(Refusal(reason: EtcdStatus.fullStream))
             }
-            let id = requestedID != 0 ? requestedID : freeID()
+            let id = requestedID != 0 ? requestedID : allocateID()
             lastSerial += 1
             watches[id] = Watch(serial: lastSerial)
-            return .success(Ticket(id: id, serial: lastSerial))
+            return .success(WatchHandle(id: id, serial: lastSerial))
         }
 
-        func isOpen(_ ticket: Ticket) -> Bool { watches[ticket.id]?.serial == ticket.serial }
+        func isOpen(_ handle: WatchHandle) -> Bool { watches[handle.id]?.serial == handle.serial }
     }
     private struct Refusal: Error { var reason: String }
     private let service: EtcdService
@@ -88,14 +105,14 @@ final class EtcdWatchStream: Sendable {
             defer { state.watches = [:] }
             return state.watches
         }
-        for watch in open.values { if let id = watch.id { service.replica.cancel(id) } }
+        for watch in open.values { if let id = watch.replicaID { service.replica.cancel(id) } }
     }
 
     private func receive(_ message: [UInt8]) throws(GRPCStatus) {
         switch try EtcdWatchRequest(message) {
-        case .create(let creation): admit(creation)
+        case .create(let request): authorizeAndCreate(request)
         case .cancel(let id): cancel(id)
-        case .progress: progress()
+        case .progress: handleProgressRequest()
         case nil: return
         }
     }
@@ -106,218 +123,224 @@ final class EtcdWatchStream: Sendable {
 extension EtcdWatchStream {
     /// Creates the watch if the client may read its range. Later requests wait while a refusal is checked again, so
     /// that the answers keep their order.
-    private func admit(_ creation: EtcdWatchRequest.Create) {
-        guard let record = service.replica.auth, record.isEnforced else { return create(creation) }
-        let need = AuthNeed(reads: [creation.range])
+    private func authorizeAndCreate(_ request: EtcdWatchRequest.Create) {
+        guard let record = service.replica.auth, record.isEnforced else { return create(request) }
+        let requirement = AuthRequirement(reads: [request.range])
         let ignoresAge = wasPermitted.load(ordering: .relaxed)
-        guard service.refusal(call, need, record, ignoresAge: ignoresAge) != nil else {
+        guard service.permissionError(call, requirement, record, ignoresAge: ignoresAge) != nil else {
             wasPermitted.store(true, ordering: .relaxed)
-            return create(creation)
+            return create(request)
         }
         call.pauseReading()
         service.replica.barrier { [self] result in
             call.eventLoop.execute { [self] in
                 if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
-                if let refused = service.refusal(call, need, service.replica.auth, ignoresAge: ignoresAge) {
+                if let refused = service.permissionError(call, requirement, service.replica.auth, ignoresAge: ignoresAge) {
                     refuse(EtcdStatus.watchReason(refused))
                 } else {
                     wasPermitted.store(true, ordering: .relaxed)
-                    create(creation)
+                    create(request)
                 }
                 call.onWritable { [call] in call.resumeReading() }
             }
         }
     }
 
-    private func create(_ creation: EtcdWatchRequest.Create) {
-        guard !creation.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
-        let ticket: Ticket
-        switch state.withLock({ $0.begin(creation.id) }) {
-        case .success(let begun): ticket = begun
+    private func create(_ request: EtcdWatchRequest.Create) {
+        guard !request.isEmpty else { return refuse(EtcdStatus.emptyWatch) }
+        let handle: WatchHandle
+        switch state.withLock({ $0.addWatch(request.id) }) {
+        case .success(let added): handle = added
         case .failure(let refusal): return refuse(refusal.reason)
         }
         // A watch for new changes begins exactly after the revision in the answer to its creation.
-        let present = service.replica.view().revision
+        let currentRevision = service.replica.view().revision
         call.send(
-            ProtobufWriter.response(service.header(present)) {
-                $0.int64(2, ticket.id); $0.bool(3, true)
+            ProtobufWriter.response(service.header(currentRevision)) {
+                $0.int64(ResponseField.watchID, handle.id)
+                $0.bool(ResponseField.created, true)
             })
-        let after = creation.start > 0 ? Revision(creation.start - 1) : present
-        let watch = service.replica.watch(creation.range, after: after, isWritable: { [call] in call.isWritable }) {
-            [self] in deliver($0, ticket, creation)
+        let after = request.startRevision > 0 ? Revision(request.startRevision - 1) : currentRevision
+        let watch = service.replica.watch(request.range, after: after, isWritable: { [call] in call.isWritable }) {
+            [self] in deliver($0, handle, request)
         }
-        let isWanted = state.withLock { state in
-            guard !state.isClosed, state.isOpen(ticket) else { return false }
-            state.watches[ticket.id]?.id = watch
+        let isStillNeeded = state.withLock { state in
+            guard !state.isClosed, state.isOpen(handle) else { return false }
+            state.watches[handle.id]?.replicaID = watch
             return true
         }
-        if !isWanted { return service.replica.cancel(watch) }
+        if !isStillNeeded { return service.replica.cancel(watch) }
         // A watch from a future revision has no deliveries at first: it is synced once the replica has registered it.
-        if creation.start > present.rawValue { service.replica.afterInputs { [self] in synced(ticket) } }
+        if request.startRevision > currentRevision.rawValue { service.replica.afterInputs { [self] in markSynced(handle) } }
     }
 
+    /// Rejects a create request. As in etcd, the response is marked both created and canceled.
     private func refuse(_ reason: String) {
         call.send(
             ProtobufWriter.response(service.header()) { writer in
-                writer.int64(2, -1)
-                writer.bool(3, true)
-                writer.bool(4, true)
-                writer.string(6, reason)
+                writer.int64(ResponseField.watchID, Self.noWatchID)
+                writer.bool(ResponseField.created, true)
+                writer.bool(ResponseField.canceled, true)
+                writer.string(ResponseField.cancelReason, reason)
             })
     }
 
     private func cancel(_ id: Int64) {
         guard let watch = state.withLock({ $0.watches.removeValue(forKey: id) }) else { return }
-        if let id = watch.id { service.replica.cancel(id) }
+        if let id = watch.replicaID { service.replica.cancel(id) }
         call.send(
             ProtobufWriter.response(service.header()) {
-                $0.int64(2, id); $0.bool(4, true)
+                $0.int64(ResponseField.watchID, id)
+                $0.bool(ResponseField.canceled, true)
             })
-        payLater()
+        sendProgressIfReady()
     }
 
-    private func progress() {
-        state.withLock { $0.owesProgress = true }
-        askProgress()
+    private func handleProgressRequest() {
+        state.withLock { $0.isProgressPending = true }
+        sendProgressAfterBarrier()
     }
 
     /// Sends the progress response from the callback of a read barrier. That callback runs on the replica's thread,
     /// where all events up to the view's revision have been delivered. On another thread, the view could be ahead of
     /// the events.
-    private func askProgress() {
+    private func sendProgressAfterBarrier() {
         service.replica.barrier { [self] result in
-            guard case .success = result else { return askAgain() }
+            guard case .success = result else { return scheduleProgressRetry() }
             let isDue = state.withLock { state in
-                guard state.canPay else { return false }
-                state.owesProgress = false
+                guard state.canSendProgress else { return false }
+                state.isProgressPending = false
                 return true
             }
             guard isDue else { return }
             let revision = service.replica.view().revision
-            call.send(ProtobufWriter.response(service.header(revision)) { $0.int64(2, -1) })
+            call.send(ProtobufWriter.response(service.header(revision)) { $0.int64(ResponseField.watchID, Self.noWatchID) })
         }
     }
 
-    private func askAgain() {
+    private func scheduleProgressRetry() {
         let isFirst = state.withLock { state in
-            defer { state.asksAgain = true }
-            return !state.asksAgain && !state.isClosed
+            defer { state.isProgressRetryScheduled = true }
+            return !state.isProgressRetryScheduled && !state.isClosed
         }
         guard isFirst else { return }
-        call.eventLoop.scheduleTask(in: Self.progressPause) { [self] in
-            let isWanted = state.withLock { state in
-                state.asksAgain = false
-                return state.owesProgress && !state.isClosed
+        call.eventLoop.scheduleTask(in: Self.progressRetryDelay) { [self] in
+            let isStillNeeded = state.withLock { state in
+                state.isProgressRetryScheduled = false
+                return state.isProgressPending && !state.isClosed
             }
-            if isWanted { askProgress() }
+            if isStillNeeded { sendProgressAfterBarrier() }
         }
     }
 
     /// Sends a deferred progress response, if it is now possible. Call it when a watch has caught up or ended.
-    private func payLater() { if state.withLock({ $0.canPay }) { askProgress() } }
+    private func sendProgressIfReady() { if state.withLock({ $0.canSendProgress }) { sendProgressAfterBarrier() } }
 }
 
 // MARK: Deliveries
 
 extension EtcdWatchStream {
-    private func deliver(_ delivery: WatchDelivery, _ ticket: Ticket, _ creation: EtcdWatchRequest.Create) {
+    private func deliver(_ delivery: WatchDelivery, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create) {
         switch delivery {
         case .events(let revision, let all):
-            let events = creation.wantsAll ? all : all.filter { $0.kind == .put ? !creation.noPut : !creation.noDelete }
+            let events = request.wantsAll ? all : all.filter { $0.kind == .put ? !request.noPut : !request.noDelete }
             guard !events.isEmpty else { return }
-            guard isStillPermitted(ticket, creation) else { return call.finish(EtcdStatus.permissionEnded) }
+            guard isStillPermitted(handle, request) else { return call.finish(EtcdStatus.permissionEnded) }
             guard call.pendingBytes < Self.backlogBytesMax else { return call.finish(EtcdStatus.slowWatcher) }
-            send(events, revision, ticket, creation)
+            send(events, revision, handle, request)
         case .progress(let revision):
-            synced(ticket)
-            guard creation.wantsProgress else { return }
-            let message = ProtobufWriter.response(service.header(revision)) { $0.int64(2, ticket.id) }
-            whileOpen(ticket) { call.send(message) }
-        case .compacted(let revision): end(ticket, EtcdStatus.compacted.message, compacted: revision)
-        case .tooMany: end(ticket, EtcdStatus.fullMember)
+            markSynced(handle)
+            guard request.wantsProgress else { return }
+            let message = ProtobufWriter.response(service.header(revision)) { $0.int64(ResponseField.watchID, handle.id) }
+            whileOpen(handle) { call.send(message) }
+        case .compacted(let revision): endWatch(handle, EtcdStatus.compacted.message, compacted: revision)
+        case .tooMany: endWatch(handle, EtcdStatus.fullMember)
         case .reset: call.finish(EtcdStatus.stateReplaced)
-        case .ended(.overloaded): end(ticket, EtcdStatus.tooManyRequests.message)
+        case .ended(.overloaded): endWatch(handle, EtcdStatus.tooManyRequests.message)
         case .ended(.stopped): call.finish(EtcdStatus.stopped)
         case .ended(.unreadable): call.finish(EtcdStatus.unreadablePast)
         }
     }
 
     /// Checks the watch again if users or roles have changed since its last delivery.
-    private func isStillPermitted(_ ticket: Ticket, _ creation: EtcdWatchRequest.Create) -> Bool {
+    private func isStillPermitted(_ handle: WatchHandle, _ request: EtcdWatchRequest.Create) -> Bool {
         guard service.users != nil, let record = service.replica.auth, record.isEnforced else { return true }
-        guard state.withLock({ $0.isOpen(ticket) && $0.watches[ticket.id]?.auth != record.version }) else {
+        guard state.withLock({ $0.isOpen(handle) && $0.watches[handle.id]?.authVersion != record.version }) else {
             return true
         }
-        guard service.refusal(call, AuthNeed(reads: [creation.range]), record, ignoresAge: true) == nil else {
+        guard service.permissionError(call, AuthRequirement(reads: [request.range]), record, ignoresAge: true) == nil else {
             return false
         }
-        whileOpen(ticket) { state in state.watches[ticket.id]?.auth = record.version }
+        whileOpen(handle) { state in state.watches[handle.id]?.authVersion = record.version }
         return true
     }
 
-    private func end(_ ticket: Ticket, _ reason: String, compacted: Revision = .zero) {
+    /// Cancels one watch from the server's side; the stream stays open.
+    private func endWatch(_ handle: WatchHandle, _ reason: String, compacted: Revision = .zero) {
         let message = ProtobufWriter.response(service.header()) { writer in
-            writer.int64(2, ticket.id)
-            writer.bool(4, true)
-            writer.int64(5, compacted.rawValue)
-            writer.string(6, reason)
+            writer.int64(ResponseField.watchID, handle.id)
+            writer.bool(ResponseField.canceled, true)
+            writer.int64(ResponseField.compactRevision, compacted.rawValue)
+            writer.string(ResponseField.cancelReason, reason)
         }
-        whileOpen(ticket) { state in
-            state.watches.removeValue(forKey: ticket.id)
+        whileOpen(handle) { state in
+            state.watches.removeValue(forKey: handle.id)
             call.send(message)
         }
-        payLater()
+        sendProgressIfReady()
     }
 
     /// Runs `body` under the lock if the watch is still open, so that no event of a watch follows its `canceled`
     /// response. Call it on the replica's thread: messages sent from there are only queued, so no callback of the call
     /// runs under the lock.
-    private func whileOpen(_ ticket: Ticket, _ body: (inout State) -> Void) {
-        state.withLock { if $0.isOpen(ticket) { body(&$0) } }
+    private func whileOpen(_ handle: WatchHandle, _ body: (inout State) -> Void) {
+        state.withLock { if $0.isOpen(handle) { body(&$0) } }
     }
 
-    private func whileOpen(_ ticket: Ticket, _ body: () -> Void) { whileOpen(ticket) { (_: inout State) in body() } }
+    private func whileOpen(_ handle: WatchHandle, _ body: () -> Void) { whileOpen(handle) { (_: inout State) in body() } }
 
-    private func synced(_ ticket: Ticket) {
-        let canPay = state.withLock { state in
-            guard state.isOpen(ticket), state.watches[ticket.id]?.isSynced == false else { return false }
-            state.watches[ticket.id]?.isSynced = true
-            return state.canPay
+    private func markSynced(_ handle: WatchHandle) {
+        let canSendProgress = state.withLock { state in
+            guard state.isOpen(handle), state.watches[handle.id]?.isSynced == false else { return false }
+            state.watches[handle.id]?.isSynced = true
+            return state.canSendProgress
         }
-        if canPay { askProgress() }
+        if canSendProgress { sendProgressAfterBarrier() }
     }
 
     /// Sends one response, whose bytes are shared by all watches with the same events; or several fragments, if it is
     /// large and the client wants that.
-    private func send(_ events: [KVEvent], _ revision: Revision, _ ticket: Ticket, _ creation: EtcdWatchRequest.Create)
+    private func send(_ events: [KVEvent], _ revision: Revision, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create)
     {
-        let bytes = service.eventBytes.response(events, withPrevious: creation.wantsPrevious) {
+        let bytes = service.encodedEvents.response(events, withPrevious: request.wantsPrevious) {
             service.header(revision)
         }
-        guard creation.wantsFragments, bytes.count > fragmentBytesMax else {
-            return whileOpen(ticket) { call.send(bytes, field: 2, ticket.id) }
+        guard request.wantsFragments, bytes.count > fragmentBytesMax else {
+            return whileOpen(handle) { call.send(bytes, field: ResponseField.watchID, handle.id) }
         }
         let header = service.header(revision)
         var start = 0
         while start < events.count {
-            let end = fragment(of: events, from: start, creation)
+            let end = fragmentEnd(of: events, from: start, request)
             let part = ProtobufWriter.response(header) { writer in
-                writer.int64(2, ticket.id)
-                writer.bool(7, end < events.count)
-                for event in events[start..<end] { writer.event(11, event, withPrevious: creation.wantsPrevious) }
+                writer.int64(ResponseField.watchID, handle.id)
+                writer.bool(ResponseField.fragment, end < events.count)
+                for event in events[start..<end] { writer.event(ResponseField.events, event, withPrevious: request.wantsPrevious) }
             }
-            whileOpen(ticket) { call.send(part) }
+            whileOpen(handle) { call.send(part) }
             start = end
         }
     }
 
     private var fragmentBytesMax: Int { service.configuration.requestBytesMax }
 
-    private func fragment(of events: [KVEvent], from start: Int, _ creation: EtcdWatchRequest.Create) -> Int {
+    /// The end index of the fragment that begins at `start`. A fragment has at least one event.
+    private func fragmentEnd(of events: [KVEvent], from start: Int, _ request: EtcdWatchRequest.Create) -> Int {
         var end = start
         var bytes = 0
         while end < events.count {
-            bytes += events[end].current.bytes + (creation.wantsPrevious ? events[end].previous?.bytes ?? 0 : 0)
+            bytes += events[end].current.bytes
+            if request.wantsPrevious { bytes += events[end].previous?.bytes ?? 0 }
             if end > start, bytes > fragmentBytesMax { break }
             end += 1
         }

@@ -25,25 +25,25 @@ struct EtcdWeb: Sendable {
     func answer(_ request: PlainRequest) { answer(method: request.method, target: request.target, request.answer) }
 
     /// Answers a plain HTTP request. `target` is its path and query as received.
-    private func answer(method: String, target: String, _ done: @escaping @Sendable (PlainAnswer) -> Void) {
+    private func answer(method: String, target: String, _ completion: @escaping @Sendable (PlainAnswer) -> Void) {
         guard ["GET", "HEAD"].contains(method) else {
-            return done(PlainAnswer(status: 405, body: "Method Not Allowed\n"))
+            return completion(PlainAnswer(status: 405, body: "Method Not Allowed\n"))
         }
-        guard let target = RequestTarget(target) else { return done(PlainAnswer(status: 400, body: "Bad Request\n")) }
+        guard let target = RequestTarget(target) else { return completion(PlainAnswer(status: 400, body: "Bad Request\n")) }
         switch target.path {
-        case "/health": health(target, done)
+        case "/health": health(target, completion)
         case "/version":
-            let members = ["etcdserver", "etcdcluster", "storage"].map { "\"\($0)\":\"\(version)\"" }
-            done(json("{\(members.joined(separator: ","))}"))
+            let fields = ["etcdserver", "etcdcluster", "storage"].map { "\"\($0)\":\"\(version)\"" }
+            completion(json("{\(fields.joined(separator: ","))}"))
         case "/metrics":
             metrics.renderInBackground(then: {
-                done(PlainAnswer(status: 200, contentType: MetricsRegistry.contentType, body: $0))
+                completion(PlainAnswer(status: 200, contentType: MetricsRegistry.contentType, body: $0))
             })
         default:
             guard let probe = EtcdProbe(target) else {
-                return done(PlainAnswer(status: 404, body: "404 page not found\n"))
+                return completion(PlainAnswer(status: 404, body: "404 page not found\n"))
             }
-            self.probe(probe, done)
+            self.probe(probe, completion)
         }
     }
 
@@ -52,55 +52,56 @@ struct EtcdWeb: Sendable {
     }
 
     /// A member is healthy when it can read and write; `serializable=true` checks this member alone.
-    private func health(_ target: RequestTarget, _ done: @escaping @Sendable (PlainAnswer) -> Void) {
+    private func health(_ target: RequestTarget, _ completion: @escaping @Sendable (PlainAnswer) -> Void) {
         let isLocal = target.query.first { $0.name == "serializable" }?.value == "true"
-        let tell: @Sendable (String?) -> Void = { reason in
+        // Takes the reason of the failure; nil means healthy.
+        let respond: @Sendable (String?) -> Void = { reason in
             (reason == nil ? successes : failures).add()
-            done(
-                reason.map { json(#"{"health":"false","reason":"\#($0)"}"#, status: 503) }
-                    ?? json(#"{"health":"true","reason":""}"#))
+            guard let reason else { return completion(json(#"{"health":"true","reason":""}"#)) }
+            completion(json(#"{"health":"false","reason":"\#(reason)"}"#, status: 503))
         }
         let status = replica.status
         let excluded = EtcdProbe.excluded(target)
-        if let alarm = EtcdAlarm.own(status, isLocal: isLocal).first(where: { !excluded.contains($0.name) }) {
-            return tell("ALARM \(alarm.name)")
+        if let alarm = EtcdAlarm.affectingThisMember(status, isLocal: isLocal).first(where: { !excluded.contains($0.name) }) {
+            return respond("ALARM \(alarm.name)")
         }
-        if !isLocal, status.leader == nil { return tell("RAFT NO LEADER") }
-        read(isLocal: isLocal) { reason in tell(reason.map { "RANGE ERROR:\($0)" }) }
+        if !isLocal, status.leader == nil { return respond("RAFT NO LEADER") }
+        checkRead(isLocal: isLocal) { reason in respond(reason.map { "RANGE ERROR:\($0)" }) }
     }
 
-    private func probe(_ probe: EtcdProbe, _ done: @escaping @Sendable (PlainAnswer) -> Void) {
-        read(isLocal: true) { local in
-            let tell: @Sendable (String?) -> Void = { common in
+    /// Runs the checks of `/livez` or `/readyz`: a local read, and a linearizable read only if the probe asks for it.
+    private func probe(_ probe: EtcdProbe, _ completion: @escaping @Sendable (PlainAnswer) -> Void) {
+        checkRead(isLocal: true) { localFailure in
+            let respond: @Sendable (String?) -> Void = { linearizableFailure in
                 let status = replica.status
-                let answer = probe.answer { check in
+                let response = probe.response { check in
                     switch check {
                     case .dataCorruption: status.isQuarantined ? "alarm activated: CORRUPT" : nil
-                    case .serializableRead: local
-                    case .linearizableRead: common
+                    case .serializableRead: localFailure
+                    case .linearizableRead: linearizableFailure
                     case .nonLearner: status.role == .learner ? "the member is a learner" : nil
                     }
                 }
-                (answer.status == 200 ? successes : failures).add()
-                done(PlainAnswer(status: answer.status, body: answer.body))
+                (response.status == 200 ? successes : failures).add()
+                completion(PlainAnswer(status: response.status, body: response.body))
             }
-            guard probe.checks.contains(.linearizableRead) else { return tell(nil) }
-            read(isLocal: false, tell)
+            guard probe.checks.contains(.linearizableRead) else { return respond(nil) }
+            checkRead(isLocal: false, respond)
         }
     }
 
-    /// Checks whether a read would succeed, and calls `done` with nil or the reason why not. A witness serves no reads,
-    /// so it reports whether it has a leader.
-    private func read(isLocal: Bool, _ done: @escaping @Sendable (String?) -> Void) {
-        guard !isLocal else { return replica.ping { error in done(error.map { EtcdStatus.status($0).message }) } }
+    /// Checks whether a read would succeed, and calls `completion` with nil or the reason why not. A witness serves no
+    /// reads, so it reports whether it has a leader.
+    private func checkRead(isLocal: Bool, _ completion: @escaping @Sendable (String?) -> Void) {
+        guard !isLocal else { return replica.ping { error in completion(error.map { EtcdStatus.status($0).message }) } }
         let status = replica.status
-        guard !status.isWitness else { return done(status.leader == nil ? EtcdStatus.noLeader.message : nil) }
+        guard !status.isWitness else { return completion(status.leader == nil ? EtcdStatus.noLeader.message : nil) }
         // Until its cluster starts, a member keeps reads waiting without a time limit.
-        guard status.term != .zero else { return done(EtcdStatus.noLeader.message) }
+        guard status.term != .zero else { return completion(EtcdStatus.noLeader.message) }
         replica.barrier { result in
             switch result {
-            case .success: done(nil)
-            case .failure(let error): done(EtcdStatus.status(error).message)
+            case .success: completion(nil)
+            case .failure(let error): completion(EtcdStatus.status(error).message)
             }
         }
     }

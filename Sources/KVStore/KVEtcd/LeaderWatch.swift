@@ -7,18 +7,19 @@ import Synchronization
 
 /// The open calls that require a leader.
 final class LeaderWatch: Sendable {
-    static let grace = Duration.seconds(3)
+    static let gracePeriod = Duration.seconds(3)
     private struct State {
         var calls: [ObjectIdentifier: GRPCServerCall] = [:]
-        var isWaiting = false
+        /// Whether a task is waiting for the end of the grace period.
+        var isTimerRunning = false
     }
     private let replica: Replica
     private let state = Mutex(State())
 
     init(_ replica: Replica) {
         self.replica = replica
-        replica.onLeadership { [weak self] news in
-            if case .following(leader: nil) = news { self?.lost() }
+        replica.onLeadership { [weak self] event in
+            if case .following(leader: nil) = event { self?.startGracePeriod() }
         }
     }
 
@@ -34,39 +35,40 @@ final class LeaderWatch: Sendable {
 
     private var isLeaderless: Bool {
         guard let since = replica.leaderlessSince else { return false }
-        return ContinuousClock.now - since >= Self.grace
+        return ContinuousClock.now - since >= Self.gracePeriod
     }
 
-    private func lost() {
+    /// Called when the leader is lost. Starts the grace period, unless one is running.
+    private func startGracePeriod() {
         let isFirst = state.withLock { state in
-            defer { state.isWaiting = true }
-            return !state.isWaiting
+            defer { state.isTimerRunning = true }
+            return !state.isTimerRunning
         }
         guard isFirst else { return }
         Task { [weak self] in
-            var pause: Duration? = Self.grace
-            while let next = pause {
+            var delay: Duration? = Self.gracePeriod
+            while let next = delay {
                 do { try await Task.sleep(for: next) } catch { return }
-                pause = self?.check()
+                delay = self?.checkGracePeriod()
             }
         }
     }
 
-    /// Ends the calls when there was no leader for the whole grace period. Otherwise returns the time that is left of
-    /// it: there may have been a leader meanwhile.
-    private func check() -> Duration? {
+    /// Ends the calls if there was no leader for the whole grace period. Returns the time until the next check if the
+    /// period has restarted because there was a leader meanwhile, and otherwise nil.
+    private func checkGracePeriod() -> Duration? {
         if let since = replica.leaderlessSince {
-            let left = Self.grace - (ContinuousClock.now - since)
-            if left > .zero { return left + .milliseconds(10) }
+            let remaining = Self.gracePeriod - (ContinuousClock.now - since)
+            if remaining > .zero { return remaining + .milliseconds(10) }
         }
-        let isOver = isLeaderless
+        let hasExpired = isLeaderless
         let calls = state.withLock { state in
-            state.isWaiting = false
-            return isOver ? Array(state.calls.values) : []
+            state.isTimerRunning = false
+            return hasExpired ? Array(state.calls.values) : []
         }
         for call in calls { call.finish(EtcdStatus.noLeader) }
         // The leader may have been lost between the two checks.
-        if !isOver, replica.leaderlessSince != nil { lost() }
+        if !hasExpired, replica.leaderlessSince != nil { startGracePeriod() }
         return nil
     }
 }

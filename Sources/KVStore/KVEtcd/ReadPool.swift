@@ -9,11 +9,12 @@ import Synchronization
 
 enum ReadPool {
     /// A read that visits no more records than this runs on the caller's thread.
-    static let lightMax = 1000
+    static let inlineRecordsMax = 1000
     /// The number of bytes that cost about as much as one record.
     static let recordBytes = 4096
     private static let threadCount = 2
     private static let waitingMax = 256
+    /// Lowers the scheduling priority of the pool's threads.
     private static let niceness: Int32 = 5
     private static let waiting = Atomic<Int>(0)
     private static let threads: NIOThreadPool = {
@@ -28,15 +29,15 @@ enum ReadPool {
     }
 
     /// Runs `body` at once if it visits few records. Otherwise runs it on a pool thread, unless the client has gone by
-    /// then. If the pool is full, the call is refused. With `isDone`, `body` runs at once instead, because it reports
-    /// work that has already happened.
+    /// then. If the pool is full, the call is refused. With `mustRun`, `body` runs at once instead: use that to
+    /// report work that has already happened.
     static func run(
-        _ call: GRPCServerCall, visiting records: Int, isDone: Bool = false, _ body: @escaping @Sendable () -> Void
+        _ call: GRPCServerCall, visiting records: Int, mustRun: Bool = false, _ body: @escaping @Sendable () -> Void
     ) {
-        guard records > lightMax else { return body() }
+        guard records > inlineRecordsMax else { return body() }
         guard waiting.add(1, ordering: .relaxed).newValue <= waitingMax else {
             waiting.subtract(1, ordering: .relaxed)
-            return isDone ? body() : call.finish(EtcdStatus.tooManyRequests)
+            return mustRun ? body() : call.finish(EtcdStatus.tooManyRequests)
         }
         threads.submit { state in
             waiting.subtract(1, ordering: .relaxed)

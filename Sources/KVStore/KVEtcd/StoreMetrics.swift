@@ -13,21 +13,21 @@ package struct StoreMetrics {
 
     package init(_ registry: MetricsRegistry) { self.registry = registry }
 
-    /// Reads the replica whenever the registry is rendered.
+    /// Registers the replica's metrics, which are then updated at each scrape.
     package func follow(_ replica: Replica, version: String = EtcdConfiguration.reportedVersion) {
-        let gauges = Self.gauges.map { (registry.gauge($0.0, help: $0.1), $0.2) }
-        let counters = Self.counters.map { (registry.counter($0.0, help: $0.1), $0.2) }
+        let gauges = Self.gauges.map { (registry.gauge($0.name, help: $0.help), $0.read) }
+        let counters = Self.counters.map { (registry.counter($0.name, help: $0.help), $0.read) }
         let families = gauges + counters
         registry.onCollect {
             let status = replica.status
             for (family, read) in families { family.set(read(status)) }
         }
-        name(replica, version)
-        followDisk(replica)
-        followPeers(replica)
+        setConstantMetrics(replica, version)
+        registerDiskMetrics(replica)
+        registerPeerMetrics(replica)
     }
 
-    private static let gauges: [(String, String, Read)] = [
+    private static let gauges: [(name: String, help: String, read: Read)] = [
         (
             "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.",
             { $0.leader == nil ? 0 : 1 }
@@ -100,7 +100,7 @@ package struct StoreMetrics {
         ("tern_store_log_bytes", "Bytes of the log in memory.", { Double($0.logBytes) })
     ]
 
-    private static let counters: [(String, String, Read)] = [
+    private static let counters: [(name: String, help: String, read: Read)] = [
         (
             "etcd_server_leader_changes_seen_total", "Changes of the leader that this member noticed.",
             { Double($0.counters.leaderChangesTotal) }
@@ -130,17 +130,17 @@ package struct StoreMetrics {
     ]
 
     /// Sets the metrics that never change: this member's version, cluster and quota.
-    private func name(_ replica: Replica, _ version: String) {
+    private func setConstantMetrics(_ replica: Replica, _ version: String) {
         registry.gauge(
             "etcd_server_version", help: "The version that this member reports to clients.", labels: ["server_version"]
         )
         .set(1, [version])
-        let short = version.split(separator: ".").prefix(2).joined(separator: ".")
+        let majorMinor = version.split(separator: ".").prefix(2).joined(separator: ".")
         registry.gauge(
             "etcd_cluster_version", help: "The version that the cluster reports to clients.",
             labels: ["cluster_version"]
         )
-        .set(1, [short])
+        .set(1, [majorMinor])
         registry.gauge("etcd_server_id", help: "This member's number.", labels: ["server_id"])
             .set(1, [String(replica.configuration.id.rawValue, radix: 16)])
         registry.gauge(
@@ -149,7 +149,7 @@ package struct StoreMetrics {
         .set(Double(replica.configuration.stateBytesMax))
     }
 
-    private func followDisk(_ replica: Replica) {
+    private func registerDiskMetrics(_ replica: Replica) {
         let syncs = replica.figures.logSyncs
         let log = registry.histogram(
             "etcd_disk_wal_fsync_duration_seconds", help: "Durations of saves of the log, each with its sync.",
@@ -164,7 +164,7 @@ package struct StoreMetrics {
         }
     }
 
-    private func followPeers(_ replica: Replica) {
+    private func registerPeerMetrics(_ replica: Replica) {
         let sent = registry.counter(
             "etcd_network_peer_sent_bytes_total", help: "Bytes sent to members.", labels: ["To"])
         let received = registry.counter(
@@ -174,23 +174,24 @@ package struct StoreMetrics {
         let active = registry.gauge(
             "etcd_network_active_peers", help: "1 while this member is connected to that one.",
             labels: ["Local", "Remote"])
-        let trips = registry.histogram(
+        let roundTripTimes = registry.histogram(
             "etcd_network_peer_round_trip_time_seconds", help: "Round trips to members, one per member and scrape.",
             labels: ["To"],
             buckets: DurationHistogram.roundTripBounds)
         let local = String(replica.configuration.id.rawValue, radix: 16)
-        let shown = Mutex<Set<PeerID>>([])
+        // The peers that had series at the last scrape.
+        let reportedPeers = Mutex<Set<PeerID>>([])
         registry.onCollect {
             let peers = replica.figures.peers
-            let gone = shown.withLock { shown in
-                defer { shown = Set(peers.map(\.id)) }
-                return shown.subtracting(peers.map(\.id))
+            let departed = reportedPeers.withLock { reportedPeers in
+                defer { reportedPeers = Set(peers.map(\.id)) }
+                return reportedPeers.subtracting(peers.map(\.id))
             }
             // Removes only the series of departed peers instead of resetting all, because another scrape may be
             // running.
-            for id in gone {
+            for id in departed {
                 let peer = String(id.rawValue, radix: 16)
-                for family in [sent, received, failed, trips] { family.remove([peer]) }
+                for family in [sent, received, failed, roundTripTimes] { family.remove([peer]) }
                 active.remove([local, peer])
             }
             for (id, tally) in peers {
@@ -199,15 +200,16 @@ package struct StoreMetrics {
                 received.set(Double(tally.receivedBytes.load(ordering: .relaxed)), [peer])
                 failed.set(Double(tally.sentFailures.load(ordering: .relaxed)), [peer])
                 active.set(tally.isConnected.load(ordering: .relaxed) ? 1 : 0, [local, peer])
-                trips.set(tally.roundTrips.counts, [peer])
+                roundTripTimes.set(tally.roundTrips.counts, [peer])
             }
+            // Starts the round trips that the next scrape reports.
             replica.measurePeers()
         }
     }
 }
 
 extension MetricFamily {
-    /// Sets a histogram that another part keeps.
+    /// Copies the counts of a histogram that the replica maintains. `values` are the label values.
     func set(_ counts: DurationHistogram.Counts, _ values: [String] = []) {
         set(buckets: counts.buckets, sum: counts.sum, count: counts.count, values)
     }

@@ -15,8 +15,8 @@ enum GatewayError {
         return PlainAnswer(status: httpStatus(status.code), contentType: contentType, body: json.serialized())
     }
 
-    /// The last object of a stream that has begun.
-    static func last(_ status: GRPCStatus) -> [UInt8] {
+    /// The error as the last JSON object of a stream, whose HTTP status has already been sent.
+    static func streamTrailer(_ status: GRPCStatus) -> [UInt8] {
         let code = Int64(status.code.rawValue)
         let json: JSON = .object([
             "error": .object([
@@ -27,7 +27,7 @@ enum GatewayError {
         return json.serialized()
     }
 
-    /// The mapping of google.rpc.Code.
+    /// The HTTP status for a gRPC code, as `google.rpc.Code` defines it.
     static func httpStatus(_ code: GRPCCode) -> Int {
         switch code {
         case .ok: 200

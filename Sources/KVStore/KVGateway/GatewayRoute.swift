@@ -5,8 +5,8 @@ import API
 package struct GatewayRoute: Sendable {
     /// `/package.Service/Method`.
     package var call: String
-    package var request: MessageForm
-    package var response: MessageForm
+    package var request: MessageDescriptor
+    package var response: MessageDescriptor
     /// The answer is a series of objects, and the body may have several messages.
     package var isStream: Bool
 
@@ -19,11 +19,11 @@ package struct GatewayRoute: Sendable {
         var all: [Substring: GatewayRoute] = [:]
         for line in table.split(separator: "\n") {
             let words = line.split(separator: " ").map(String.init)
-            let parts = words[0].split(separator: "/")
-            let name = words.count > 1 ? words[1] : String(parts[1])
+            let method = String(words[0].split(separator: "/")[1])
+            let name = words[1]
             let route = GatewayRoute(
-                call: "/" + words[0], request: EtcdForms.table.message("\(name)Request"),
-                response: EtcdForms.table.message("\(name)Response"), isStream: streams.contains(String(parts[1])))
+                call: "/" + words[0], request: EtcdSchema.table.message("\(name)Request"),
+                response: EtcdSchema.table.message("\(name)Response"), isStream: streams.contains(method))
             for path in words.dropFirst(2) { all["\(prefix)\(path)"] = route }
         }
         return all
@@ -89,14 +89,15 @@ extension GatewayRoute {
     /// The maximum number of messages in the body of a stream.
     static let messagesMax = 1000
 
-    /// The messages in a body. An empty body counts as one empty message. Unary calls ignore everything after the first
-    /// message, as etcd does.
+    /// Converts the JSON objects in a body to protobuf messages. For a unary call, an empty body counts as one empty
+    /// message, and everything after the first message is ignored, as in etcd.
     package func messages(_ body: [UInt8]) throws(GatewayRefusal) -> [[UInt8]] {
         var messages: [[UInt8]] = []
         var rest = body[...]
         while true {
+            // Skips ASCII white space: the space, and tab through carriage return.
             rest = rest.drop { $0 == 0x20 || (0x09...0x0D).contains($0) }
-            if rest.isEmpty || !isStream && !messages.isEmpty { break }
+            if rest.isEmpty || (!isStream && !messages.isEmpty) { break }
             guard messages.count < Self.messagesMax else {
                 throw GatewayRefusal(message: "more than \(Self.messagesMax) messages in one request")
             }
@@ -104,7 +105,7 @@ extension GatewayRoute {
             do throws(JSONError) { json = try JSON.parseFirst(&rest) } catch {
                 throw GatewayRefusal(message: error.message)
             }
-            messages.append(try EtcdForms.table.bytes(json, request))
+            messages.append(try EtcdSchema.table.bytes(json, request))
         }
         return messages.isEmpty && !isStream ? [[]] : messages
     }

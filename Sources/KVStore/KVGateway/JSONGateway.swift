@@ -18,6 +18,7 @@ package struct JSONGateway: EtcdGateway {
             request.answer(PlainAnswer(status: 405, body: "Method Not Allowed\n"))
             return true
         }
+        // Browsers send an `Origin` header with every POST, and other clients do not.
         guard request.origin == nil else {
             request.answer(GatewayError.answer(GRPCStatus(.permissionDenied, "requests of web pages are refused")))
             return true

@@ -9,66 +9,68 @@ package struct GatewayRefusal: Error, Sendable, Hashable {
     package var message: String
 }
 
-extension FormTable {
-    /// The protobuf bytes of a message that was given as JSON.
-    package func bytes(_ json: JSON, _ form: MessageForm) throws(GatewayRefusal) -> [UInt8] {
+extension MessageTable {
+    /// Converts a message from JSON to protobuf.
+    package func bytes(_ json: JSON, _ descriptor: MessageDescriptor) throws(GatewayRefusal) -> [UInt8] {
         if case .null = json { return [] }
         guard case .object(let object) = json else {
-            throw GatewayRefusal(message: "\(form.name): expected a JSON object")
+            throw GatewayRefusal(message: "\(descriptor.name): expected a JSON object")
         }
         var writer = ProtobufWriter()
         for member in object.members where member.value != .null {
-            guard let field = form.field(member.key) else { continue }
+            guard let field = descriptor.field(member.key) else { continue }
             guard field.isRepeated else {
                 try write(member.value, field, &writer)
                 continue
             }
-            guard case .array(let elements) = member.value else { throw wrong(field, "expected a JSON array") }
+            guard case .array(let elements) = member.value else { throw invalidValue(field, "expected a JSON array") }
             for element in elements { try write(element, field, &writer) }
         }
         return writer.bytes
     }
 
     private func write(
-        _ json: JSON, _ field: MessageForm.Field, _ writer: inout ProtobufWriter
+        _ json: JSON, _ field: MessageDescriptor.Field, _ writer: inout ProtobufWriter
     ) throws(GatewayRefusal) {
-        let isKept = field.isAlternative || field.isRepeated
+        let keepsDefault = field.isOneof || field.isRepeated
         switch field.kind {
         case .bytes:
-            guard case .string(let text) = json, let bytes = Self.base64(text) else {
-                throw wrong(field, "expected base64 in a JSON string")
+            guard case .string(let text) = json, let bytes = Self.decodeBase64(text) else {
+                throw invalidValue(field, "expected base64 in a JSON string")
             }
-            if isKept || !bytes.isEmpty { writer.field(field.number, bytes: bytes) }
+            if keepsDefault || !bytes.isEmpty { writer.field(field.number, bytes: bytes) }
         case .string:
-            guard case .string(let text) = json else { throw wrong(field, "expected a JSON string") }
-            if isKept || !text.isEmpty { writer.field(field.number, string: text) }
-        case .message(let place): writer.field(field.number, bytes: try bytes(json, messages[place]))
-        case .bool, .int64, .uint64, .uint32, .choice:
+            guard case .string(let text) = json else { throw invalidValue(field, "expected a JSON string") }
+            if keepsDefault || !text.isEmpty { writer.field(field.number, string: text) }
+        case .message(let index): writer.field(field.number, bytes: try bytes(json, messages[index]))
+        case .bool, .int64, .uint64, .uint32, .enumeration:
             let value = try number(json, field)
-            if isKept || value != 0 { writer.field(field.number, varint: value) }
+            if keepsDefault || value != 0 { writer.field(field.number, varint: value) }
         }
     }
 
-    private func number(_ json: JSON, _ field: MessageForm.Field) throws(GatewayRefusal) -> UInt64 {
+    /// The varint for a field that is a Boolean, an enum or an integer.
+    private func number(_ json: JSON, _ field: MessageDescriptor.Field) throws(GatewayRefusal) -> UInt64 {
         switch field.kind {
         case .bool:
-            guard case .bool(let value) = json else { throw wrong(field, "expected true or false") }
+            guard case .bool(let value) = json else { throw invalidValue(field, "expected true or false") }
             return value ? 1 : 0
-        case .choice(let names):
+        case .enumeration(let names):
             if case .int(let value) = json { return UInt64(bitPattern: value) }
             guard case .string(let name) = json, let value = names.firstIndex(of: name) else {
-                throw wrong(field, "expected one of \(names.joined(separator: ", "))")
+                throw invalidValue(field, "expected one of \(names.joined(separator: ", "))")
             }
             return UInt64(value)
         case .uint64, .uint32:
-            let most = if case .uint32 = field.kind { UInt64(UInt32.max) } else { UInt64.max }
-            guard let value = Self.whole(json, as: UInt64.self), value <= most else {
-                throw wrong(field, "expected a whole number from 0 to \(most), in quotes above 9007199254740992")
+            let maximum = if case .uint32 = field.kind { UInt64(UInt32.max) } else { UInt64.max }
+            guard let value = Self.integer(json, as: UInt64.self), value <= maximum else {
+                throw invalidValue(
+                    field, "expected a whole number from 0 to \(maximum), in quotes above 9007199254740992")
             }
             return value
         case .int64, .bytes, .string, .message:
-            guard let value = Self.whole(json, as: Int64.self) else {
-                throw wrong(field, "expected a whole number of 64 bits")
+            guard let value = Self.integer(json, as: Int64.self) else {
+                throw invalidValue(field, "expected a whole number of 64 bits")
             }
             return UInt64(bitPattern: value)
         }
@@ -76,7 +78,7 @@ extension FormTable {
 
     /// Reads an integer from a JSON number or string. A floating-point number above 2⁵³ is rejected, because it is not
     /// exact.
-    private static func whole<Number: FixedWidthInteger>(_ json: JSON, as type: Number.Type) -> Number? {
+    private static func integer<Number: FixedWidthInteger>(_ json: JSON, as type: Number.Type) -> Number? {
         switch json {
         case .int(let value): Number(exactly: value)
         case .string(let text): Number(text)
@@ -86,7 +88,7 @@ extension FormTable {
     }
 
     /// Decodes standard or URL-safe base64, with or without padding.
-    private static func base64(_ text: String) -> [UInt8]? {
+    private static func decodeBase64(_ text: String) -> [UInt8]? {
         if let bytes = Base64.bytes(text) { return bytes }
         var standard = text.replacing("-", with: "+").replacing("_", with: "/")
         guard !standard.contains("=") else { return Base64.bytes(standard) }
@@ -94,7 +96,7 @@ extension FormTable {
         return Base64.bytes(standard)
     }
 
-    private func wrong(_ field: MessageForm.Field, _ why: String) -> GatewayRefusal {
-        GatewayRefusal(message: "invalid value for field \(field.name): \(why)")
+    private func invalidValue(_ field: MessageDescriptor.Field, _ reason: String) -> GatewayRefusal {
+        GatewayRefusal(message: "invalid value for field \(field.name): \(reason)")
     }
 }

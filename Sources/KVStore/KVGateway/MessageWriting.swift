@@ -4,41 +4,42 @@
 import API
 import Protobuf
 
-extension FormTable {
+extension MessageTable {
     /// Converts a protobuf message to JSON text. The message must come from `EtcdService` or from `bytes(_:_:)`.
-    package func text(_ message: [UInt8], _ form: MessageForm) throws(ProtobufError) -> [UInt8] {
+    package func text(_ message: [UInt8], _ descriptor: MessageDescriptor) throws(ProtobufError) -> [UInt8] {
         var out: [UInt8] = []
         out.reserveCapacity(message.count * 2)
-        try write(ProtobufReader(message), form, &out)
+        try write(ProtobufReader(message), descriptor, &out)
         return out
     }
 
     private func write(
-        _ message: ProtobufReader, _ form: MessageForm, _ out: inout [UInt8]
+        _ message: ProtobufReader, _ descriptor: MessageDescriptor, _ out: inout [UInt8]
     ) throws(ProtobufError) {
         var reader = message
         /// The number of the repeated field whose array is open; 0 if there is none.
-        var open: UInt32 = 0
+        var openArrayField: UInt32 = 0
         var isFirst = true
         out.append(UInt8(ascii: "{"))
         while try reader.next() {
-            guard let field = form.field(reader.field) else { continue }
-            if open != 0, open != field.number { out.append(UInt8(ascii: "]")) }
+            guard let field = descriptor.field(reader.field) else { continue }
+            let continuesArray = openArrayField == field.number
+            if openArrayField != 0, !continuesArray { out.append(UInt8(ascii: "]")) }
             if !isFirst { out.append(UInt8(ascii: ",")) }
-            if open == 0 || open != field.number {
+            if !continuesArray {
                 out += field.label
                 if field.isRepeated { out.append(UInt8(ascii: "[")) }
-                open = field.isRepeated ? field.number : 0
+                openArrayField = field.isRepeated ? field.number : 0
             }
             isFirst = false
             try write(&reader, field.kind, &out)
         }
-        if open != 0 { out.append(UInt8(ascii: "]")) }
+        if openArrayField != 0 { out.append(UInt8(ascii: "]")) }
         out.append(UInt8(ascii: "}"))
     }
 
     private func write(
-        _ reader: inout ProtobufReader, _ kind: MessageForm.Kind, _ out: inout [UInt8]
+        _ reader: inout ProtobufReader, _ kind: MessageDescriptor.Kind, _ out: inout [UInt8]
     ) throws(ProtobufError) {
         switch kind {
         case .bytes: Self.quote(Base64.encode(try reader.slice()), &out)
@@ -47,10 +48,10 @@ extension FormTable {
         case .int64: Self.quote(String(try reader.int64()), &out)
         case .uint64: Self.quote(String(try reader.uint64()), &out)
         case .uint32: out += String(try reader.uint64()).utf8
-        case .choice(let names):
+        case .enumeration(let names):
             let value = try reader.int()
             if names.indices.contains(value) { Self.quote(names[value], &out) } else { out += String(value).utf8 }
-        case .message(let place): try write(try reader.message(), messages[place], &out)
+        case .message(let index): try write(try reader.message(), messages[index], &out)
         }
     }
 

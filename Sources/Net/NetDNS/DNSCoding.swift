@@ -1,6 +1,15 @@
 // Low-level reader and writer for DNS messages. The reader checks all bounds, and follows compression pointers only
 // backwards.
 
+/// Name compression (RFC 1035 §4.1.4): a length byte with both top bits set begins a pointer, whose other 14 bits are
+/// the offset of the rest of the name in the message.
+private enum Pointer {
+    static let markerBits: UInt8 = 0xc0
+    /// Only offsets below this fit into a pointer.
+    static let offsetLimit = 0x4000
+}
+
+/// Reads a message from its start. Numbers are big-endian.
 struct DNSReader {
     /// The maximum number of compression pointers in one name; a longer chain only costs time.
     static let jumpsMax = 32
@@ -28,53 +37,55 @@ struct DNSReader {
 
     mutating func name() throws(DNSError) -> DNSName {
         var labels: [String] = []
-        var at = position
-        var end: Int?
-        var (length, jumps) = (1, 0)
+        var cursor = position
+        // The position after the first pointer, where reading continues after the name.
+        var afterPointer: Int?
+        var length = 1
+        var jumps = 0
         while true {
-            guard at < bytes.count else { throw .truncated }
-            let byte = bytes[at]
+            guard cursor < bytes.count else { throw .truncated }
+            let byte = bytes[cursor]
             if byte == 0 {
-                position = end ?? at + 1
+                position = afterPointer ?? (cursor + 1)
                 guard let name = DNSName(labels: labels) else { throw .badName }
                 return name
             }
-            if byte & 0xc0 == 0xc0 {
-                guard at + 1 < bytes.count else { throw .truncated }
-                let target = Int(byte & 0x3f) << 8 | Int(bytes[at + 1])
+            if (byte & Pointer.markerBits) == Pointer.markerBits {
+                guard cursor + 1 < bytes.count else { throw .truncated }
+                let target = (Int(byte & ~Pointer.markerBits) << 8) | Int(bytes[cursor + 1])
                 jumps += 1
-                guard target < at, jumps <= Self.jumpsMax else { throw .badPointer }
-                if end == nil { end = at + 2 }
-                at = target
+                guard target < cursor, jumps <= Self.jumpsMax else { throw .badPointer }
+                if afterPointer == nil { afterPointer = cursor + 2 }
+                cursor = target
                 continue
             }
-            guard byte & 0xc0 == 0 else { throw .badName }
-            let next = at + 1 + Int(byte)
+            guard (byte & Pointer.markerBits) == 0 else { throw .badName }
+            let next = cursor + 1 + Int(byte)
             guard next <= bytes.count else { throw .truncated }
             length += 1 + Int(byte)
             guard length <= DNSName.wireBytesMax else { throw .badName }
-            labels.append(String(decoding: bytes[at + 1..<next], as: UTF8.self))
-            at = next
+            labels.append(String(decoding: bytes[cursor + 1..<next], as: UTF8.self))
+            cursor = next
         }
     }
 
-    /// A record whose data is not decoded.
+    /// Reads a record without decoding its data.
     mutating func record() throws(DNSError) -> RawRecord {
         let start = position
         let owner = try name()
         let (type, `class`) = (try u16(), try u16())
-        let secondsAt = position
-        let seconds = try u32()
+        let ttlOffset = position
+        let ttl = try u32()
         let length = Int(try u16())
-        let dataAt = position
+        let dataOffset = position
         _ = try take(length)
         return RawRecord(
-            owner: owner, type: type, class: `class`, seconds: seconds, start: start, secondsAt: secondsAt,
-            data: dataAt..<position)
+            owner: owner, type: type, class: `class`, ttl: ttl, start: start, ttlOffset: ttlOffset,
+            data: dataOffset..<position)
     }
 
     /// A reader at another position of the same message.
-    func at(_ position: Int) -> DNSReader {
+    func positioned(_ position: Int) -> DNSReader {
         var copy = self
         copy.position = position
         return copy
@@ -85,16 +96,18 @@ struct DNSReader {
 struct RawRecord: Hashable, Sendable {
     var owner: DNSName
     var type: UInt16
-    /// The record's class. An EDNS record has its UDP payload size here, and flags in `seconds` (RFC 6891 §6.1.3).
+    /// The record's class. An EDNS record has its UDP payload size here, and flags in `ttl` (RFC 6891 §6.1.3).
     var `class`: UInt16
-    var seconds: UInt32
+    var ttl: UInt32
     var start: Int
-    var secondsAt: Int
+    var ttlOffset: Int
     var data: Range<Int>
 }
 
+/// Builds a message. Numbers are big-endian.
 struct DNSWriter {
     var bytes: [UInt8] = []
+    /// The position of each name suffix that was written, for compression.
     private var offsets: [DNSName: Int] = [:]
 
     mutating func u16(_ value: UInt16) { bytes += [UInt8(value >> 8), UInt8(value & 0xff)] }
@@ -110,10 +123,10 @@ struct DNSWriter {
         while !rest.isEmpty {
             guard let suffix = DNSName(labels: rest) else { break }
             if let offset = offsets[suffix] {
-                u16(0xc000 | UInt16(offset))
+                u16((UInt16(Pointer.markerBits) << 8) | UInt16(offset))
                 return
             }
-            if bytes.count < 0x4000 { offsets[suffix] = bytes.count }
+            if bytes.count < Pointer.offsetLimit { offsets[suffix] = bytes.count }
             let label = Array(rest.removeFirst().utf8)
             bytes.append(UInt8(label.count))
             bytes += label
@@ -133,14 +146,15 @@ struct DNSWriter {
     mutating func record(_ record: DNSRecord) {
         name(record.name)
         u16(record.data.type)
-        u16(1)
+        u16(DNSClass.internet)
         u32(record.secondsToLive)
-        let lengthAt = bytes.count
+        // Reserves two bytes for the length of the data, which is known only afterwards.
+        let lengthOffset = bytes.count
         u16(0)
         data(record.data)
-        let length = UInt16(clamping: bytes.count - lengthAt - 2)
-        bytes[lengthAt] = UInt8(length >> 8)
-        bytes[lengthAt + 1] = UInt8(length & 0xff)
+        let length = UInt16(clamping: bytes.count - lengthOffset - 2)
+        bytes[lengthOffset] = UInt8(length >> 8)
+        bytes[lengthOffset + 1] = UInt8(length & 0xff)
     }
 
     private mutating func data(_ data: DNSData) {
@@ -152,13 +166,17 @@ struct DNSWriter {
             for value in [priority, weight, port] { u16(value) }
             name(target)
         case .txt(let text):
+            // One length byte limits the text.
             let content = Array(text.utf8.prefix(255))
             bytes.append(UInt8(content.count))
             bytes += content
         case .soa(let primary, let mailbox, let serial, let minimum):
             name(primary)
             name(mailbox)
-            for value: UInt32 in [serial, 7200, 1800, 86400, minimum] { u32(value) }
+            let refreshSeconds: UInt32 = 7200
+            let retrySeconds: UInt32 = 1800
+            let expireSeconds: UInt32 = 86400
+            for value in [serial, refreshSeconds, retrySeconds, expireSeconds, minimum] { u32(value) }
         }
     }
 }

@@ -9,6 +9,7 @@ package enum DNSError: Error, Sendable, Hashable {
     case badPointer
 }
 
+/// The record types.
 package enum DNSType {
     package static let a: UInt16 = 1
     package static let ns: UInt16 = 2
@@ -22,6 +23,44 @@ package enum DNSType {
     package static let any: UInt16 = 255
 }
 
+enum DNSClass {
+    static let internet: UInt16 = 1
+}
+
+/// The bits in the second 16-bit word of a message's header.
+enum DNSFlag {
+    static let response: UInt16 = 0x8000
+    static let opcodeMask: UInt16 = 0x7800
+    static let opcodeShift: UInt16 = 11
+    static let authoritative: UInt16 = 0x0400
+    static let truncated: UInt16 = 0x0200
+    static let recursionDesired: UInt16 = 0x0100
+    static let recursionAvailable: UInt16 = 0x0080
+    static let checkingDisabled: UInt16 = 0x0010
+    static let codeMask: UInt16 = 0x000f
+}
+
+/// The EDNS (OPT) record of RFC 6891 §6.1.
+private enum EDNS {
+    /// The UDP payload size that a client without EDNS accepts.
+    static let udpBytesMin = 512
+    static let udpBytesMax = 4096
+    /// The payload size that is advertised to upstream servers. It avoids IP fragmentation.
+    static let upstreamUDPBytes = 1232
+    /// The DO bit in the record's TTL field.
+    static let wantsSignaturesFlag: UInt32 = 0x8000
+
+    /// Encodes a record without options. `extendedCode` is the upper bits of the response code.
+    static func record(udpBytes: Int, extendedCode: UInt8, wantsSignatures: Bool) -> [UInt8] {
+        let sizeHigh = UInt8(udpBytes >> 8)
+        let sizeLow = UInt8(udpBytes & 0xff)
+        let flagsHigh: UInt8 = wantsSignatures ? UInt8(wantsSignaturesFlag >> 8) : 0
+        // The root name, the type (2 bytes), the size (2), the code, the version, the flags (2), the data length (2).
+        return [0, 0, UInt8(DNSType.opt), sizeHigh, sizeLow, extendedCode, 0, flagsHigh, 0, 0, 0]
+    }
+}
+
+/// The response codes.
 package enum DNSCode {
     package static let noError: UInt8 = 0
     package static let formatError: UInt8 = 1
@@ -108,37 +147,42 @@ package struct DNSQuery: Hashable, Sendable {
         var reader = DNSReader(bytes)
         id = try reader.u16()
         let flags = try reader.u16()
-        isResponse = flags & 0x8000 != 0
-        opcode = UInt8(flags >> 11 & 0xf)
-        recursionDesired = flags & 0x0100 != 0
-        checkingDisabled = flags & 0x0010 != 0
-        let counts = (try reader.u16(), try reader.u16(), try reader.u16(), try reader.u16())
-        guard counts.0 == 1 else { throw .badName }
+        isResponse = (flags & DNSFlag.response) != 0
+        opcode = UInt8((flags & DNSFlag.opcodeMask) >> DNSFlag.opcodeShift)
+        recursionDesired = (flags & DNSFlag.recursionDesired) != 0
+        checkingDisabled = (flags & DNSFlag.checkingDisabled) != 0
+        let questionCount = try reader.u16()
+        let answerCount = Int(try reader.u16())
+        let authorityCount = Int(try reader.u16())
+        let additionalCount = Int(try reader.u16())
+        guard questionCount == 1 else { throw .badName }
         let start = reader.position
         let name = try reader.name()
         nameBytes = Array(bytes[start..<reader.position])
         question = DNSQuestion(name: name, type: try reader.u16(), class: try reader.u16())
-        udpBytesMax = 512
+        udpBytesMax = EDNS.udpBytesMin
         (hasEDNS, ednsVersion, wantsSignatures) = (false, 0, false)
-        for _ in 0..<(Int(counts.1) + Int(counts.2) + Int(counts.3)) {
+        for _ in 0..<(answerCount + authorityCount + additionalCount) {
             let record = try reader.record()
             guard record.type == DNSType.opt else { continue }
             guard !hasEDNS else { throw .badName }
             hasEDNS = true
-            udpBytesMax = min(max(Int(record.class), 512), 4096)
-            ednsVersion = UInt8(record.seconds >> 16 & 0xff)
-            wantsSignatures = record.seconds & 0x8000 != 0
+            // An OPT record has the payload size in its class field, and the version and flags in its TTL field.
+            udpBytesMax = min(max(Int(record.class), EDNS.udpBytesMin), EDNS.udpBytesMax)
+            ednsVersion = UInt8((record.ttl >> 16) & 0xff)
+            wantsSignatures = (record.ttl & EDNS.wantsSignaturesFlag) != 0
         }
     }
 
     /// Encodes the OPT record of the response; empty if the query had none. `code` is the full response code, whose
     /// upper bits go into this record.
     func ednsRecord(code: UInt8) -> [UInt8] {
-        hasEDNS ? [0, 0, 41, 0x10, 0, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0] : []
+        guard hasEDNS else { return [] }
+        return EDNS.record(udpBytes: EDNS.udpBytesMax, extendedCode: code >> 4, wantsSignatures: wantsSignatures)
     }
 }
 
-/// An answer.
+/// A response that this server composes itself.
 package struct DNSResponse: Hashable, Sendable {
     package var code: UInt8
     package var isAuthoritative: Bool
@@ -167,6 +211,7 @@ package struct DNSResponse: Hashable, Sendable {
         while true {
             let bytes = encode(query, answers: answers.prefix(kept), kept == answers.count ? authority : [], [])
             if bytes.count <= bytesMax || kept == 0 { return bytes }
+            // Estimates how many records fit, and drops at least one.
             kept = min(kept - 1, kept * bytesMax / bytes.count)
         }
     }
@@ -176,12 +221,15 @@ package struct DNSResponse: Hashable, Sendable {
     ) -> [UInt8] {
         var writer = DNSWriter()
         writer.u16(query.id)
-        var flags: UInt16 = 0x8000 | UInt16(query.opcode) << 11 | UInt16(code & 0xf) | 0x0080
-        if isAuthoritative { flags |= 0x0400 }
-        if kept.count < answers.count { flags |= 0x0200 }
-        if query.recursionDesired { flags |= 0x0100 }
-        if query.checkingDisabled { flags |= 0x0010 }
+        var flags = DNSFlag.response | DNSFlag.recursionAvailable
+        flags |= UInt16(query.opcode) << DNSFlag.opcodeShift
+        flags |= UInt16(code) & DNSFlag.codeMask
+        if isAuthoritative { flags |= DNSFlag.authoritative }
+        if kept.count < answers.count { flags |= DNSFlag.truncated }
+        if query.recursionDesired { flags |= DNSFlag.recursionDesired }
+        if query.checkingDisabled { flags |= DNSFlag.checkingDisabled }
         writer.u16(flags)
+        // The counts of questions, answers, authority records and additional records.
         for count in [1, kept.count, authority.count, additional.count + (query.hasEDNS ? 1 : 0)] {
             writer.u16(UInt16(clamping: count))
         }
@@ -193,10 +241,11 @@ package struct DNSResponse: Hashable, Sendable {
     }
 }
 
-/// A query of our own, as the forwarder and tests send it.
+/// Encodes a recursive query without EDNS.
 package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion) -> [UInt8] {
     var writer = DNSWriter()
-    for value: UInt16 in [id, 0x0100, 1, 0, 0, 0] { writer.u16(value) }
+    // The header: ID, flags, one question, and no records in the three sections.
+    for value: UInt16 in [id, DNSFlag.recursionDesired, 1, 0, 0, 0] { writer.u16(value) }
     writer.name(question.name)
     writer.u16(question.type)
     writer.u16(question.class)
@@ -206,9 +255,11 @@ package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion) -> [UInt8] {
 /// Encodes a query on behalf of a client: with the client's flags, but without its options (cookies, its subnet).
 package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion, onBehalfOf query: DNSQuery) -> [UInt8] {
     var bytes = encodeDNSQuery(id: id, question)
-    if query.checkingDisabled { bytes[3] |= 0x10 }
+    // The offsets of the low bytes of two header fields.
+    let flagsOffset = 3
+    let additionalCountOffset = 11
+    if query.checkingDisabled { bytes[flagsOffset] |= UInt8(DNSFlag.checkingDisabled) }
     guard query.hasEDNS else { return bytes }
-    bytes[11] = 1
-    // Advertises a UDP payload size of 1,232 bytes, which avoids IP fragmentation.
-    return bytes + [0, 0, 41, 0x04, 0xd0, 0, 0, query.wantsSignatures ? 0x80 : 0, 0, 0, 0]
+    bytes[additionalCountOffset] = 1
+    return bytes + EDNS.record(udpBytes: EDNS.upstreamUDPBytes, extendedCode: 0, wantsSignatures: query.wantsSignatures)
 }

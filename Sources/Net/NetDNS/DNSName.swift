@@ -12,14 +12,19 @@ package struct DNSName: Hashable, Sendable, CustomStringConvertible {
     /// A name from its labels; nil if a label is empty or too long, or if the whole name is too long.
     package init?(labels: [String]) {
         guard labels.allSatisfy({ !$0.isEmpty && $0.utf8.count <= Self.labelBytesMax }) else { return nil }
-        guard labels.reduce(1, { $0 + 1 + $1.utf8.count }) <= Self.wireBytesMax else { return nil }
+        // On the wire each label has a length byte, and a zero byte ends the name.
+        let wireBytes = labels.reduce(1) { $0 + 1 + $1.utf8.count }
+        guard wireBytes <= Self.wireBytesMax else { return nil }
         self.labels = labels.map(Self.lowercased)
     }
 
     /// DNS ignores the case of A to Z only (RFC 4343 §3); lower-casing other letters may change their length.
     private static func lowercased(_ label: String) -> String {
-        guard label.utf8.contains(where: { (0x41...0x5a).contains($0) }) else { return label }
-        return String(decoding: label.utf8.map { (0x41...0x5a).contains($0) ? $0 + 0x20 : $0 }, as: UTF8.self)
+        let uppercase = UInt8(ascii: "A")...UInt8(ascii: "Z")
+        guard label.utf8.contains(where: { uppercase.contains($0) }) else { return label }
+        let caseOffset = UInt8(ascii: "a") - UInt8(ascii: "A")
+        let bytes: [UInt8] = label.utf8.map { uppercase.contains($0) ? $0 + caseOffset : $0 }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// Parses a name such as `web.default.svc.cluster.local`, with or without the final dot.

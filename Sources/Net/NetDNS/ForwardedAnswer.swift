@@ -2,51 +2,69 @@
 // compression pointers. Only the parts that differ between clients are rewritten: the ID, the case of the question, the
 // remaining TTLs and the EDNS record. No I/O.
 
+/// The sections of a message that have records. The numbers are the positions of their counts in the header, where the
+/// count of questions is number 0.
+private enum Section {
+    static let answer = 1
+    static let authority = 2
+    static let additional = 3
+}
+
 package struct ForwardedAnswer: Hashable, Sendable {
     /// The longest time that an answer is cached. `failureSeconds` is the time for a SERVFAIL.
     package static let secondsMax: UInt32 = 30
     package static let failureSeconds: UInt32 = 5
+    private static let headerBytes = 12
+    /// The size of the type and class that follow the question's name.
+    private static let typeAndClassBytes = 4
+    private static let estimatedBytesPerRecord = 100
 
     package let code: UInt8
     /// The server's answer did not fit into a UDP packet.
     package let isTruncated: Bool
     /// The message without its EDNS record.
     private let bytes: [UInt8]
-    /// The records, each with its section (1 answer, 2 authority, 3 additional).
+    /// The records, each with its `Section`.
     private let records: [(section: Int, record: RawRecord)]
+    /// The offset in `bytes` at which the question ends and the records begin.
     private let questionEnd: Int
 
     package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
     package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
 
     /// The approximate memory that the answer takes, in bytes.
-    package var size: Int { bytes.count + records.count * 100 }
+    package var size: Int { bytes.count + records.count * Self.estimatedBytesPerRecord }
 
     /// Decodes an upstream response; nil if it does not answer this question.
     package init?(decoding message: [UInt8], to question: DNSQuestion) {
         do {
             var reader = DNSReader(message)
-            _ = try reader.u16()
+            _ = try reader.u16()  // The ID.
             let flags = try reader.u16()
             let counts = [try reader.u16(), try reader.u16(), try reader.u16(), try reader.u16()].map(Int.init)
-            guard flags & 0xf800 == 0x8000, counts[0] == 1 else { return nil }
-            let asked = DNSQuestion(name: try reader.name(), type: try reader.u16(), class: try reader.u16())
-            guard asked == question else { return nil }
+            let isResponseToQuery = (flags & (DNSFlag.response | DNSFlag.opcodeMask)) == DNSFlag.response
+            guard isResponseToQuery, counts[0] == 1 else { return nil }
+            let echoedQuestion = DNSQuestion(name: try reader.name(), type: try reader.u16(), class: try reader.u16())
+            guard echoedQuestion == question else { return nil }
             questionEnd = reader.position
-            var (found, end, upper): ([(Int, RawRecord)], Int, UInt8) = ([], message.count, 0)
-            for section in 1...3 {
+            var decodedRecords: [(section: Int, record: RawRecord)] = []
+            // The EDNS record and everything after it are cut off. It has the upper bits of the response code.
+            var end = message.count
+            var extendedCode: UInt8 = 0
+            for section in Section.answer...Section.additional {
                 for _ in 0..<counts[section] {
                     let record = try reader.record()
                     if record.type == DNSType.opt {
-                        (end, upper) = (min(end, record.start), UInt8(truncatingIfNeeded: record.seconds >> 24))
+                        end = min(end, record.start)
+                        extendedCode = UInt8(truncatingIfNeeded: record.ttl >> 24)
                     } else if record.start < end {
-                        found.append((section, record))
+                        decodedRecords.append((section, record))
                     }
                 }
             }
-            records = found
-            code = UInt8(flags & 0xf) | upper << 4
-            isTruncated = flags & 0x0200 != 0
+            records = decodedRecords
+            code = UInt8(flags & DNSFlag.codeMask) | (extendedCode << 4)
+            isTruncated = (flags & DNSFlag.truncated) != 0
             bytes = Array(message[..<min(end, reader.position)])
         } catch {
             return nil
@@ -58,13 +76,13 @@ package struct ForwardedAnswer: Hashable, Sendable {
         if isTruncated { return 0 }
         if code == DNSCode.serverFailure { return Self.failureSeconds }
         guard code == DNSCode.noError || code == DNSCode.nameError else { return 0 }
-        let least = records.map(\.record.seconds).min() ?? 0
-        guard !records.contains(where: { $0.section == 1 }) else { return min(least, Self.secondsMax) }
-        guard let authority = records.first(where: { $0.section == 2 && $0.record.type == DNSType.soa })?.record,
-            authority.data.count >= 4
-        else { return 0 }
-        let minimum = bytes[authority.data].suffix(4).reduce(0) { $0 << 8 | UInt32($1) }
-        return min(least, minimum, Self.secondsMax)
+        let shortestTTL = records.map(\.record.ttl).min() ?? 0
+        if records.contains(where: { $0.section == Section.answer }) { return min(shortestTTL, Self.secondsMax) }
+        // A negative answer is cached only with a SOA record, whose last four bytes limit the time.
+        let soaEntry = records.first(where: { $0.section == Section.authority && $0.record.type == DNSType.soa })
+        guard let soa = soaEntry?.record, soa.data.count >= 4 else { return 0 }
+        let minimum = bytes[soa.data].suffix(4).reduce(0) { $0 << 8 | UInt32($1) }
+        return min(shortestTTL, minimum, Self.secondsMax)
     }
 
     /// Encodes the cached answer for one client, with the TTLs reduced by `age` seconds. Records that do not fit into
@@ -72,31 +90,48 @@ package struct ForwardedAnswer: Hashable, Sendable {
     package func encoded(for query: DNSQuery, age: UInt32 = 0, bytesMax: Int) -> [UInt8] {
         let edns = query.ednsRecord(code: code)
         var kept = records.count
-        while kept > 0 && end(of: kept) + edns.count > bytesMax { kept -= 1 }
-        let isCut = isTruncated || records[kept...].contains { $0.section < 3 }
-        var out = Array(bytes[..<end(of: kept)])
-        (out[0], out[1]) = (UInt8(query.id >> 8), UInt8(query.id & 0xff))
-        out[2] = out[2] & 0xfc | (isCut ? 2 : 0) | (query.recursionDesired ? 1 : 0)
-        out[3] |= 0x80
-        for section in 1...3 {
-            let count = records[..<kept].count { $0.section == section } + (section == 3 && query.hasEDNS ? 1 : 0)
-            (out[4 + 2 * section], out[5 + 2 * section]) = (UInt8(count >> 8 & 0xff), UInt8(count & 0xff))
+        while kept > 0 && length(keeping: kept) + edns.count > bytesMax { kept -= 1 }
+        let setsTruncatedFlag = isTruncated || records[kept...].contains { $0.section != Section.additional }
+        var out = Array(bytes[..<length(keeping: kept)])
+        // The header is six 16-bit words: the ID, the flags, and the four counts.
+        var flags: UInt16 = (UInt16(out[2]) << 8) | UInt16(out[3])
+        flags &= ~(DNSFlag.truncated | DNSFlag.recursionDesired)
+        flags |= DNSFlag.recursionAvailable
+        if setsTruncatedFlag { flags |= DNSFlag.truncated }
+        if query.recursionDesired { flags |= DNSFlag.recursionDesired }
+        Self.setHeaderWord(0, to: query.id, in: &out)
+        Self.setHeaderWord(1, to: flags, in: &out)
+        for section in Section.answer...Section.additional {
+            var count = records[..<kept].count { $0.section == section }
+            if section == Section.additional, query.hasEDNS { count += 1 }
+            Self.setHeaderWord(2 + section, to: UInt16(truncatingIfNeeded: count), in: &out)
         }
-        if query.nameBytes.count == questionEnd - 16 {
-            out.replaceSubrange(12..<questionEnd - 4, with: query.nameBytes)
-        }
+        // Restores the client's own upper and lower case in the question.
+        let nameRange = Self.headerBytes..<(questionEnd - Self.typeAndClassBytes)
+        if query.nameBytes.count == nameRange.count { out.replaceSubrange(nameRange, with: query.nameBytes) }
         for (_, record) in records[..<kept] {
-            let left = record.seconds > age ? record.seconds - age : 0
-            for at in 0..<4 { out[record.secondsAt + at] = UInt8(truncatingIfNeeded: left >> (24 - 8 * at)) }
+            let remainingTTL = record.ttl > age ? record.ttl - age : 0
+            // Overwrites the TTL, which is four big-endian bytes.
+            for byteIndex in 0..<4 {
+                out[record.ttlOffset + byteIndex] = UInt8(truncatingIfNeeded: remainingTTL >> (24 - 8 * byteIndex))
+            }
         }
         return out + edns
     }
 
-    private func end(of kept: Int) -> Int { kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound }
+    private static func setHeaderWord(_ index: Int, to value: UInt16, in message: inout [UInt8]) {
+        message[2 * index] = UInt8(value >> 8)
+        message[2 * index + 1] = UInt8(value & 0xff)
+    }
+
+    /// The size of the message if it has only its first `kept` records.
+    private func length(keeping kept: Int) -> Int {
+        kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound
+    }
 
     /// The answer records of the types that are valid on their own: A, AAAA, CNAME and TXT.
     package var answers: [DNSRecord] {
-        records.filter { $0.section == 1 }.compactMap { _, record in
+        records.filter { $0.section == Section.answer }.compactMap { _, record in
             let content = Array(bytes[record.data])
             let data: DNSData
             switch record.type {
@@ -104,11 +139,11 @@ package struct ForwardedAnswer: Hashable, Sendable {
             case DNSType.aaaa: data = .aaaa(content)
             case DNSType.txt: data = .other(record.type, content)
             case DNSType.cname:
-                var reader = DNSReader(bytes).at(record.data.lowerBound)
+                var reader = DNSReader(bytes).positioned(record.data.lowerBound)
                 do { data = .cname(try reader.name()) } catch { return nil }
             default: return nil
             }
-            return DNSRecord(name: record.owner, secondsToLive: record.seconds, data: data)
+            return DNSRecord(name: record.owner, secondsToLive: record.ttl, data: data)
         }
     }
 }

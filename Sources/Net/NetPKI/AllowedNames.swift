@@ -24,6 +24,7 @@ package struct AllowedNames: Hashable, Sendable {
 
     package var isEmpty: Bool { commonNames.isEmpty && hosts.isEmpty }
 
+    /// Whether the certificate has an allowed name. An empty list allows all.
     package func admit(_ certificate: ClientCertificate) -> Bool {
         isEmpty || commonNames.contains(certificate.commonName) || hosts.contains { certificate.isValid(for: $0) }
     }

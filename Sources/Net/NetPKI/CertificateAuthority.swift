@@ -49,7 +49,8 @@ package struct CertificateAuthority: Sendable {
     /// Certificates are valid from this long before `now`, so that a machine with a slow clock accepts them.
     package static let clockSkewSeconds: Int64 = 300
 
-    package static let foreignKey = PKIError.malformed("the key does not belong to the certificate")
+    /// The error for a private key that matches none of the given certificates.
+    package static let keyMismatch = PKIError.malformed("the key does not belong to the certificate")
 
     /// Every CA that is trusted, this one first.
     package let certificatePEM: String
@@ -63,10 +64,10 @@ package struct CertificateAuthority: Sendable {
     ) throws(PKIError) -> CertificateAuthority {
         let key = P256.Signing.PrivateKey()
         let name = SubjectNames(commonName: commonName, organizations: []).distinguishedName
-        let made = try makeCertificate(
+        let issued = try makeCertificate(
             subject: name, issuer: name, publicKey: .init(key.publicKey), signer: .init(key), authorityKey: nil,
             extensions: { try authorityExtensions(.init(key.publicKey)) }, validity: (now, validitySeconds))
-        return try CertificateAuthority(certificatePEM: pemText(made), keyPEM: key.pemRepresentation)
+        return try CertificateAuthority(certificatePEM: pemText(issued), keyPEM: key.pemRepresentation)
     }
 
     /// Reads a CA from its certificates and key in PEM. The key decides which certificate is the CA's own.
@@ -76,11 +77,11 @@ package struct CertificateAuthority: Sendable {
         guard !all.isEmpty else { throw .malformed("no certificate in the PEM text") }
         let key: Certificate.PrivateKey
         do { key = try Certificate.PrivateKey(pemEncoded: keyPEM) } catch { throw .malformed("key: \(error)") }
-        guard let place = all.firstIndex(where: { $0.publicKey == key.publicKey }) else { throw Self.foreignKey }
-        (self.key, certificate) = (key, all[place])
+        guard let ownIndex = all.firstIndex(where: { $0.publicKey == key.publicKey }) else { throw Self.keyMismatch }
+        (self.key, certificate) = (key, all[ownIndex])
         guard isCertificateAuthority(certificate) else { throw .untrusted("the certificate is not an authority's") }
-        all.remove(at: place)
-        self.certificatePEM = place == 0 ? certificatePEM : ([certificate] + all).map(pemText).joined()
+        all.remove(at: ownIndex)
+        self.certificatePEM = ownIndex == 0 ? certificatePEM : ([certificate] + all).map(pemText).joined()
         self.keyPEM = keyPEM
     }
 
@@ -107,21 +108,21 @@ package struct CertificateAuthority: Sendable {
     package var ownPEM: String { pemText(certificate) }
 
     /// Whether this is a root CA, rather than one that another CA signed.
-    package var isSelfSigned: Bool { signs(certificate, certificate) }
+    package var isSelfSigned: Bool { isIssuer(certificate, certificate) }
 
     /// Cross-signs this CA with `older`. A server sends the result with its own certificate, so that clients that trust
     /// only the older CA still accept it.
     package func bridge(
         from older: CertificateAuthority, now: Int64 = wallClockSeconds()
     ) throws(PKIError) -> String {
-        let left = min(certificate.notValidAfter, older.certificate.notValidAfter).timeIntervalSince1970
-        let made = try makeCertificate(
+        let expiry = min(certificate.notValidAfter, older.certificate.notValidAfter).timeIntervalSince1970
+        let issued = try makeCertificate(
             subject: certificate.subject, issuer: older.certificate.subject, publicKey: certificate.publicKey,
             signer: older.key,
-            authorityKey: readExtension { try older.certificate.extensions.subjectKeyIdentifier },
+            authorityKey: nilOnError { try older.certificate.extensions.subjectKeyIdentifier },
             extensions: { try authorityExtensions(certificate.publicKey) },
-            validity: (now, max(Int64(left) &- now, 1)))
-        return pemText(made)
+            validity: (now, max(Int64(expiry) &- now, 1)))
+        return pemText(issued)
     }
 
     /// A leaf certificate for the public key of another certificate or request (PEM, SubjectPublicKeyInfo).
@@ -135,8 +136,8 @@ package struct CertificateAuthority: Sendable {
         return try issue(spec, publicKey: publicKey, now: now)
     }
 
-    /// Signs a request as it stands: its subject, alternative names and key; the usages and the validity are the
-    /// signer's.
+    /// Issues a certificate with the subject, the DNS and IP names and the key of a request. The caller chooses the
+    /// usages and the validity.
     package func sign(
         _ request: CertificateRequest, usages: [CertificateUsage], validitySeconds: Int64,
         now: Int64 = wallClockSeconds()
@@ -149,18 +150,20 @@ package struct CertificateAuthority: Sendable {
 
     private func issue(_ spec: CertificateSpec, publicKey: Certificate.PublicKey, now: Int64) throws(PKIError) -> String
     {
-        let names = try AlternativeNames(dnsNames: spec.dnsNames, ipAddresses: spec.ipAddresses).general()
+        let names = try AlternativeNames(dnsNames: spec.dnsNames, ipAddresses: spec.ipAddresses).asExtension()
         let subject = SubjectNames(commonName: spec.commonName, organizations: spec.organizations).distinguishedName
-        let left = Int64(certificate.notValidAfter.timeIntervalSince1970) &- now
-        let made = try makeCertificate(
+        // A certificate never outlives its CA.
+        let secondsLeft = Int64(certificate.notValidAfter.timeIntervalSince1970) &- now
+        let issued = try makeCertificate(
             subject: subject, issuer: certificate.subject, publicKey: publicKey, signer: key,
-            authorityKey: readExtension { try certificate.extensions.subjectKeyIdentifier },
+            authorityKey: nilOnError { try certificate.extensions.subjectKeyIdentifier },
             extensions: { try leafExtensions(spec.usages, names) },
-            validity: (now, min(spec.validitySeconds, max(left, 1))))
-        return pemText(made)
+            validity: (now, min(spec.validitySeconds, max(secondsLeft, 1))))
+        return pemText(issued)
     }
 }
 
+/// Builds and signs a certificate. `authorityKey` identifies the issuer's key, and is nil for a self-signed one.
 private func makeCertificate(
     subject: DistinguishedName, issuer: DistinguishedName, publicKey: Certificate.PublicKey,
     signer: Certificate.PrivateKey,

@@ -51,7 +51,7 @@ struct AlternativeNames {
     }
 
     init(_ extensions: Certificate.Extensions) {
-        guard let names = readExtension({ try extensions.subjectAlternativeNames }) else { return }
+        guard let names = nilOnError({ try extensions.subjectAlternativeNames }) else { return }
         for name in names {
             switch name {
             case .dnsName(let text): dnsNames.append(text)
@@ -62,7 +62,8 @@ struct AlternativeNames {
         }
     }
 
-    func general() throws(PKIError) -> SubjectAlternativeNames? {
+    /// The names as an X.509 extension; nil if there are none.
+    func asExtension() throws(PKIError) -> SubjectAlternativeNames? {
         var names: [GeneralName] = dnsNames.map { .dnsName($0) }
         for address in ipAddresses {
             guard let bytes = addressBytes(address) else { throw .malformed("not an IP address: \(address)") }
@@ -75,10 +76,10 @@ struct AlternativeNames {
 
 /// Network-order bytes of an IPv4 or IPv6 address, nil when the text is neither.
 package func addressBytes(_ text: String) -> [UInt8]? {
-    var four = in_addr()
-    if inet_pton(AF_INET, text, &four) == 1 { return withUnsafeBytes(of: &four) { Array($0) } }
-    var six = in6_addr()
-    if inet_pton(AF_INET6, text, &six) == 1 { return withUnsafeBytes(of: &six) { Array($0) } }
+    var ipv4 = in_addr()
+    if inet_pton(AF_INET, text, &ipv4) == 1 { return withUnsafeBytes(of: &ipv4) { Array($0) } }
+    var ipv6 = in6_addr()
+    if inet_pton(AF_INET6, text, &ipv6) == 1 { return withUnsafeBytes(of: &ipv6) { Array($0) } }
     return nil
 }
 

@@ -45,7 +45,7 @@ package struct CertificateRequest: Sendable {
     /// A new P-256 key and a request for it, both PEM.
     package static func make(_ spec: CertificateSpec) throws(PKIError) -> (requestPEM: String, keyPEM: String) {
         let key = P256.Signing.PrivateKey()
-        let names = try AlternativeNames(dnsNames: spec.dnsNames, ipAddresses: spec.ipAddresses).general()
+        let names = try AlternativeNames(dnsNames: spec.dnsNames, ipAddresses: spec.ipAddresses).asExtension()
         do {
             var extensions = Certificate.Extensions()
             if let names { try extensions.append(names.makeCertificateExtension()) }
@@ -62,5 +62,5 @@ package struct CertificateRequest: Sendable {
 }
 
 private func requestedExtensions(_ request: CertificateSigningRequest) -> Certificate.Extensions {
-    readExtension { try request.attributes.extensionRequest }?.extensions ?? Certificate.Extensions()
+    nilOnError { try request.attributes.extensionRequest }?.extensions ?? Certificate.Extensions()
 }

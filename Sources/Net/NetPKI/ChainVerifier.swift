@@ -13,10 +13,10 @@ package struct TrustBundle: Sendable {
     private let roots: [Certificate]
 
     package init(pem: String) throws(PKIError) {
-        var read: [Certificate] = []
-        for der in try pemCertificates(pem) { read.append(try readCertificate(der: der)) }
-        guard !read.isEmpty else { throw .malformed("no certificate in the CA bundle") }
-        roots = read
+        var certificates: [Certificate] = []
+        for der in try pemCertificates(pem) { certificates.append(try readCertificate(der: der)) }
+        guard !certificates.isEmpty else { throw .malformed("no certificate in the CA bundle") }
+        roots = certificates
     }
 
     /// Verifies `chain` (leaf first, DER) for use by a TLS client. Throws the reason when it is invalid.
@@ -24,40 +24,42 @@ package struct TrustBundle: Sendable {
     {
         guard let first = chain.first else { throw .malformed("no certificate") }
         let leaf = try readCertificate(der: first)
-        var shown = ClientCertificate(certificate: leaf, der: first)
-        try checkTime(leaf, now)
+        var client = ClientCertificate(certificate: leaf, der: first)
+        try checkValidityPeriod(leaf, now)
         var intermediates: [Certificate] = []
         for der in chain.dropFirst().prefix(Self.depthMax) { intermediates.append(try readCertificate(der: der)) }
-        shown.trustedUntil = min(shown.notAfter, try climb([leaf], intermediates, now))
-        guard shown.usages.contains(.client) else {
+        let authoritiesExpiry = try verifyPath([leaf], intermediates, now)
+        client.trustedUntil = min(client.notAfter, authoritiesExpiry)
+        guard client.usages.contains(.client) else {
             throw .untrusted("x509: certificate specifies an incompatible key usage")
         }
-        return shown
+        return client
     }
 
     /// Builds a path from the end of `path`, which begins with the leaf, to one of the roots. Returns the earliest
     /// expiry of the CAs on it.
-    private func climb(
+    private func verifyPath(
         _ path: [Certificate], _ intermediates: [Certificate], _ now: Int64
     ) throws(PKIError) -> Int64 {
         let child = path[path.count - 1]
-        for root in roots where signs(root, child) { return try check(root, above: path, now) }
+        for root in roots where isIssuer(root, child) { return try checkAuthority(root, above: path, now) }
         guard path.count <= Self.depthMax else { throw .untrusted("x509: certificate signed by unknown authority") }
-        for parent in intermediates where isCertificateAuthority(parent) && signs(parent, child) {
-            let end = try check(parent, above: path, now)
-            return min(end, try climb(path + [parent], intermediates, now))
+        for parent in intermediates where isCertificateAuthority(parent) && isIssuer(parent, child) {
+            let end = try checkAuthority(parent, above: path, now)
+            return min(end, try verifyPath(path + [parent], intermediates, now))
         }
         throw .untrusted("x509: certificate signed by unknown authority")
     }
 
-    private func check(_ authority: Certificate, above path: [Certificate], _ now: Int64) throws(PKIError) -> Int64 {
-        try AuthorityLimits(authority).check(path)
-        return try checkTime(authority, now)
+    /// Checks a CA's constraints against the certificates below it, and its validity period. Returns its expiry.
+    private func checkAuthority(_ authority: Certificate, above path: [Certificate], _ now: Int64) throws(PKIError) -> Int64 {
+        try CAConstraints(authority).check(path)
+        return try checkValidityPeriod(authority, now)
     }
 
-    /// Returns the certificate's expiry.
+    /// Throws unless the certificate is valid at `now`. Returns its expiry.
     @discardableResult
-    private func checkTime(_ certificate: Certificate, _ now: Int64) throws(PKIError) -> Int64 {
+    private func checkValidityPeriod(_ certificate: Certificate, _ now: Int64) throws(PKIError) -> Int64 {
         let from = Int64(certificate.notValidBefore.timeIntervalSince1970)
         let until = Int64(certificate.notValidAfter.timeIntervalSince1970)
         guard from <= now, now <= until else { throw Self.expired }
@@ -73,15 +75,16 @@ package struct TrustBundle: Sendable {
             ClientCertificate(certificate: $0.certificate, der: $0.der).fingerprintSHA256 == fingerprint
         }
         var chain: String?
-        while let place = next {
-            let (child, der) = rest.remove(at: place)
+        while let index = next {
+            let (child, der) = rest.remove(at: index)
             chain = (chain ?? "") + PEMBlock(type: "CERTIFICATE", bytes: der).text
-            next = rest.firstIndex { isCertificateAuthority($0.certificate) && signs($0.certificate, child) }
+            next = rest.firstIndex { isCertificateAuthority($0.certificate) && isIssuer($0.certificate, child) }
         }
         return chain
     }
 }
 
-func signs(_ parent: Certificate, _ child: Certificate) -> Bool {
+/// Whether `parent` is the issuer of `child`, by name and by signature.
+func isIssuer(_ parent: Certificate, _ child: Certificate) -> Bool {
     parent.subject == child.issuer && parent.publicKey.isValidSignature(child.signature, for: child)
 }

@@ -1,5 +1,5 @@
 // The parsed fields of a certificate that other modules need: names, validity and bytes. It saves them from importing
-// X509. It proves nothing by itself: `PeerVerdict` says whether the certificate was verified.
+// X509. It proves nothing by itself: `PeerVerification` says whether the certificate was verified.
 import Crypto
 import FoundationEssentials
 import SwiftASN1
@@ -25,7 +25,7 @@ package struct ClientCertificate: Sendable, Equatable {
     package var der: [UInt8]
     /// Lower-case hexadecimal SHA-256 of the DER bytes.
     package var fingerprintSHA256: String
-    /// Whether the CAs of users verified the certificate, so that its subject is the user.
+    /// Whether the client CA verified the certificate, so that its subject is the user.
     package var isUser = true
     /// Whether the CA of front proxies verified the certificate, so that its holder may name users in headers.
     package var isFrontProxy = false
@@ -69,23 +69,24 @@ package enum CertificateUsage: Sendable, Hashable {
     static func read(_ extensions: Certificate.Extensions) -> Set<CertificateUsage> {
         // A certificate without the extension is valid for every purpose (RFC 5280 §4.2.1.12).
         if extensions[oid: .X509ExtensionID.extendedKeyUsage] == nil { return [.server, .client] }
-        guard let usage = readExtension({ try extensions.extendedKeyUsage }) else { return [] }
-        var found: Set<CertificateUsage> = []
-        for one in usage {
-            if one == .serverAuth || one == .any { found.insert(.server) }
-            if one == .clientAuth || one == .any { found.insert(.client) }
+        guard let usage = nilOnError({ try extensions.extendedKeyUsage }) else { return [] }
+        var usages: Set<CertificateUsage> = []
+        for purpose in usage {
+            if purpose == .serverAuth || purpose == .any { usages.insert(.server) }
+            if purpose == .clientAuth || purpose == .any { usages.insert(.client) }
         }
-        return found
+        return usages
     }
 }
 
-/// Reads an extension; nil if it is missing or unreadable, so that neither case grants anything.
-func readExtension<T>(_ read: () throws -> T?) -> T? {
+/// Returns nil if `read` throws. Use it where unreadable input, such as an extension or a signature, must count as
+/// missing, so that it grants nothing.
+func nilOnError<T>(_ read: () throws -> T?) -> T? {
     do { return try read() } catch { return nil }
 }
 
 func isCertificateAuthority(_ certificate: Certificate) -> Bool {
-    guard let constraints = readExtension({ try certificate.extensions.basicConstraints }) else { return false }
+    guard let constraints = nilOnError({ try certificate.extensions.basicConstraints }) else { return false }
     if case .isCertificateAuthority = constraints { return true }
     return false
 }

@@ -9,8 +9,9 @@ import Synchronization
 package final class ClientTLS: Sendable {
     private struct Current {
         var identity: TLSIdentity?
+        /// The TLS contexts built so far, by their list of ALPN protocols.
         var contexts: [[String]: NIOSSLContext]
-        var changes = 0
+        var generation = 0
     }
 
     private let current: Mutex<Current>
@@ -38,28 +39,30 @@ package final class ClientTLS: Sendable {
         _ = try context(alpn)
     }
 
-    /// The number of times that the identity was replaced. A connection made at a lower count presents an older
-    /// certificate.
-    package var changes: Int { current.withLock { $0.changes } }
+    /// Increases whenever the identity or the trusted CAs are replaced. A connection made at a lower generation uses
+    /// outdated settings.
+    package var generation: Int { current.withLock { $0.generation } }
 
     /// Replaces the identity that new connections present.
     package func replace(identity: TLSIdentity?) throws(PKIError) {
-        _ = try make(identity, alpn)
-        current.withLock { $0 = Current(identity: identity, contexts: [:], changes: $0.changes + 1) }
+        // Builds a context only to validate the new identity before it is used.
+        _ = try makeContext(identity, alpn)
+        current.withLock { $0 = Current(identity: identity, contexts: [:], generation: $0.generation + 1) }
     }
 
     /// Replaces the CAs that new connections trust.
     package func replace(trustRootsPEM: String) throws(PKIError) {
-        let read = try readTrustRoots(trustRootsPEM)
-        roots.withLock { $0 = .certificates(read) }
-        _ = try make(current.withLock { $0.identity }, alpn)
-        current.withLock { $0 = Current(identity: $0.identity, contexts: [:], changes: $0.changes + 1) }
+        let certificates = try readTrustRoots(trustRootsPEM)
+        roots.withLock { $0 = .certificates(certificates) }
+        _ = try makeContext(current.withLock { $0.identity }, alpn)
+        current.withLock { $0 = Current(identity: $0.identity, contexts: [:], generation: $0.generation + 1) }
     }
 
     /// The handler for a new connection to `host`; an address is verified against the certificate's IP names.
     /// `alpn` replaces the default offer (WebSocket and raw upgrades need HTTP/1.1).
     package func makeHandler(host: String, alpn: [String]? = nil) throws(PKIError) -> NIOSSLClientHandler {
         let name = serverName ?? host
+        // An IP address must not be sent as the server name (SNI).
         let hostname = addressBytes(name) == nil ? name : nil
         let context = try context(alpn ?? self.alpn)
         do { return try NIOSSLClientHandler(context: context, serverHostname: hostname) } catch {
@@ -70,14 +73,14 @@ package final class ClientTLS: Sendable {
     /// Returns the TLS context for these ALPN protocols, building it outside the lock if necessary. The result is not
     /// cached if the identity was replaced meanwhile, because later connections would then present the old certificate.
     private func context(_ alpn: [String]) throws(PKIError) -> NIOSSLContext {
-        let (known, identity, changes) = current.withLock { ($0.contexts[alpn], $0.identity, $0.changes) }
-        if let known { return known }
-        let made = try make(identity, alpn)
-        current.withLock { if $0.changes == changes { $0.contexts[alpn] = made } }
-        return made
+        let (cached, identity, generation) = current.withLock { ($0.contexts[alpn], $0.identity, $0.generation) }
+        if let cached { return cached }
+        let built = try makeContext(identity, alpn)
+        current.withLock { if $0.generation == generation { $0.contexts[alpn] = built } }
+        return built
     }
 
-    private func make(_ identity: TLSIdentity?, _ alpn: [String]) throws(PKIError) -> NIOSSLContext {
+    private func makeContext(_ identity: TLSIdentity?, _ alpn: [String]) throws(PKIError) -> NIOSSLContext {
         var configuration = TLSConfiguration.makeClientConfiguration()
         rules.apply(to: &configuration, isListener: false)
         configuration.applicationProtocols = alpn

@@ -18,13 +18,16 @@ package struct PEMBlock: Sendable, Equatable {
     package static func all(in text: String) -> [PEMBlock] {
         let (begin, end, dashes) = ("-----BEGIN ", "-----END ", "-----")
         var blocks: [PEMBlock] = []
+        // The label of the block that is being read; nil between blocks.
         var type: Substring?
         var hasHeaders = false
         var content: [UInt8] = []
         for var line in text.split(whereSeparator: \.isNewline) {
             while let last = line.last, last == " " || last == "\t" { line.removeLast() }
             if line.hasPrefix(begin), line.hasSuffix(dashes), line.count > begin.count + dashes.count {
-                (type, hasHeaders, content) = (line.dropFirst(begin.count).dropLast(dashes.count), false, [])
+                type = line.dropFirst(begin.count).dropLast(dashes.count)
+                hasHeaders = false
+                content = []
                 continue
             }
             guard let name = type else { continue }
@@ -37,7 +40,7 @@ package struct PEMBlock: Sendable, Equatable {
             } else if line.contains(":") {
                 hasHeaders = true
             } else {
-                content += line.utf8.filter { $0 != 32 && $0 != 9 }
+                content += line.utf8.filter { $0 != UInt8(ascii: " ") && $0 != UInt8(ascii: "\t") }
             }
         }
         return blocks

@@ -10,46 +10,52 @@ import Synchronization
 package enum ClientCertificatePolicy: Sendable {
     /// The server does not request a client certificate.
     case none
-    /// A client may show one; a bad one leaves the client without identity and `PeerVerdict.failure` says why.
+    /// A client may present a certificate. An invalid one leaves it without identity, and
+    /// `PeerVerification.failure` says why.
     case optional
-    /// A client must show a good one, else the handshake fails.
+    /// A client must present a valid certificate, or the handshake fails.
     case required
 }
 
-/// The result for the peer of one connection once its handshake is done.
-package final class PeerVerdict: Sendable {
-    private struct Facts { var certificate: ClientCertificate?; var failure: String?; var isJudged = false }
-    private let facts = Mutex(Facts())
+/// The result of verifying the client certificate of one connection. It is complete after the handshake and a call of
+/// `ServerTLS.completeVerification`.
+package final class PeerVerification: Sendable {
+    private struct Outcome {
+        var certificate: ClientCertificate?
+        var failure: String?
+        var hasRun = false
+    }
+    private let state = Mutex(Outcome())
 
-    /// The verified leaf; nil when none was shown or it was bad.
-    package var certificate: ClientCertificate? { facts.withLock { $0.certificate } }
+    /// The verified leaf; nil if the client presented none or an invalid one.
+    package var certificate: ClientCertificate? { state.withLock { $0.certificate } }
     /// The reason why the client's certificate was refused, if it was.
-    package var failure: String? { facts.withLock { $0.failure } }
-    /// Whether the certificate has been verified. False after a resumed session, which skips the verification callback;
-    /// see `ServerTLS.completeVerdict`.
-    package var isJudged: Bool { facts.withLock { $0.isJudged } }
+    package var failure: String? { state.withLock { $0.failure } }
+    /// Whether verification has run, with any result. False after a resumed session, which skips the verification
+    /// callback; see `ServerTLS.completeVerification`.
+    package var hasRun: Bool { state.withLock { $0.hasRun } }
 
     package init() {}
 
     /// Verifies a chain (DER, leaf first) and records the outcome; returns true if it is valid. A certificate that only
     /// the `frontProxy` CAs accept does not authenticate its subject as a user.
     @discardableResult
-    package func judge(_ chain: [[UInt8]], by trust: TrustBundle?, frontProxy: TrustBundle? = nil) -> Bool {
-        var outcome = Facts(certificate: nil, failure: nil, isJudged: true)
+    package func verify(_ chain: [[UInt8]], by trust: TrustBundle?, frontProxy: TrustBundle? = nil) -> Bool {
+        var outcome = Outcome(certificate: nil, failure: nil, hasRun: true)
         do throws(PKIError) {
             guard let trust else { throw .untrusted("x509: certificate signed by unknown authority") }
             outcome.certificate = try trust.verifyClient(chain)
         } catch {
             outcome.failure = error.description
         }
-        if let frontProxy, var proxy = readExtension({ try frontProxy.verifyClient(chain) }) {
+        if let frontProxy, var proxy = nilOnError({ try frontProxy.verifyClient(chain) }) {
             proxy.isUser = outcome.certificate != nil
             proxy.trustedUntil = min(proxy.trustedUntil, outcome.certificate?.trustedUntil ?? .max)
             proxy.isFrontProxy = true
             outcome.certificate = proxy
             outcome.failure = nil
         }
-        facts.withLock { $0 = outcome }
+        state.withLock { $0 = outcome }
         return outcome.failure == nil
     }
 }
@@ -82,7 +88,7 @@ package final class ServerTLS: Sendable {
         self.policy = policy ?? (clientCAPEM == nil ? .none : .optional)
         self.alpn = alpn
         self.rules = rules
-        current = Mutex(try Self.make(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
+        current = Mutex(try Self.makeState(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
     /// Creates the settings from certificates and a key in PEM.
@@ -97,35 +103,37 @@ package final class ServerTLS: Sendable {
     /// Replaces the identity for new connections and, if `clientCAPEM` is given, the trusted CAs.
     package func replace(identity: TLSIdentity, clientCAPEM: String? = nil) throws(PKIError) {
         let bundle = clientCAPEM ?? current.withLock { $0.clientCAPEM }
-        let made = try Self.make(identity, bundle, frontProxyCAPEM, policy, alpn, rules)
-        current.withLock { $0 = made }
+        let updated = try Self.makeState(identity, bundle, frontProxyCAPEM, policy, alpn, rules)
+        current.withLock { $0 = updated }
     }
 
     /// The TLS handler for a new connection, and the object in which it records the result of verifying the client. The
     /// handler comes first in the pipeline.
-    package func makeHandler() -> (handler: NIOSSLServerHandler, verdict: PeerVerdict) {
+    package func makeHandler() -> (handler: NIOSSLServerHandler, verification: PeerVerification) {
         let (context, trust) = current.withLock { ($0.context, $0.trust) }
-        let verdict = PeerVerdict()
-        guard policy != .none else { return (NIOSSLServerHandler(context: context), verdict) }
-        let mustBeGood = policy == .required
+        let verification = PeerVerification()
+        guard policy != .none else { return (NIOSSLServerHandler(context: context), verification) }
+        let requiresValid = policy == .required
         let handler = NIOSSLServerHandler(
             context: context,
             customVerificationCallback: { [frontProxy] chain, promise in
-                let good = verdict.judge(chain.compactMap { derBytes($0) }, by: trust, frontProxy: frontProxy)
-                promise.succeed(good || !mustBeGood ? .certificateVerified : .failed)
+                let isValid = verification.verify(chain.compactMap { derBytes($0) }, by: trust, frontProxy: frontProxy)
+                promise.succeed((isValid || !requiresValid) ? .certificateVerified : .failed)
             })
-        return (handler, verdict)
+        return (handler, verification)
     }
 
-    /// Judges the certificate of a resumed session, once the handshake is complete.
-    package func completeVerdict(_ verdict: PeerVerdict, _ handler: NIOSSLServerHandler) {
-        guard policy != .none, !verdict.isJudged, let leaf = handler.peerCertificate, let der = derBytes(leaf) else {
+    /// Verifies the certificate of a resumed session, for which the verification callback does not run. Call it after
+    /// every handshake. NIOSSL exposes only the leaf of such a session, so a certificate from an intermediate CA is
+    /// refused unless that CA is in the trusted bundle itself.
+    package func completeVerification(_ verification: PeerVerification, _ handler: NIOSSLServerHandler) {
+        guard policy != .none, !verification.hasRun, let leaf = handler.peerCertificate, let der = derBytes(leaf) else {
             return
         }
-        verdict.judge([der], by: current.withLock { $0.trust }, frontProxy: frontProxy)
+        verification.verify([der], by: current.withLock { $0.trust }, frontProxy: frontProxy)
     }
 
-    private static func make(
+    private static func makeState(
         _ identity: TLSIdentity, _ clientCAPEM: String?, _ frontProxyCAPEM: String?,
         _ policy: ClientCertificatePolicy, _ alpn: [String], _ rules: TLSRules
     ) throws(PKIError) -> Current {
@@ -154,5 +162,5 @@ package final class ServerTLS: Sendable {
 }
 
 func derBytes(_ certificate: NIOSSLCertificate) -> [UInt8]? {
-    readExtension { try certificate.toDERBytes() }
+    nilOnError { try certificate.toDERBytes() }
 }

@@ -9,12 +9,12 @@ import _CryptoExtras
 package struct ServiceAccountKey: Sendable {
     package enum Algorithm: String, Sendable { case rs256 = "RS256", es256 = "ES256" }
 
-    private enum Pair: Sendable {
+    private enum KeyPair: Sendable {
         case rsa(_RSA.Signing.PrivateKey)
         case p256(P256.Signing.PrivateKey)
     }
 
-    private let pair: Pair
+    private let pair: KeyPair
     package let publicKey: ServiceAccountPublicKey
     package var keyID: String { publicKey.keyID }
 
@@ -33,7 +33,7 @@ package struct ServiceAccountKey: Sendable {
 
     /// Reads an RSA or P-256 private key (PKCS#1, PKCS#8 or SEC1 PEM).
     package init(pem: String) throws(PKIError) {
-        let pair: Pair
+        let pair: KeyPair
         do { pair = .rsa(try _RSA.Signing.PrivateKey(pemRepresentation: pem)) } catch let rsaError {
             do { pair = .p256(try P256.Signing.PrivateKey(pemRepresentation: pem)) } catch {
                 throw .malformed("service account key: \(rsaError)")
@@ -42,7 +42,7 @@ package struct ServiceAccountKey: Sendable {
         try self.init(pair)
     }
 
-    private init(_ pair: Pair) throws(PKIError) {
+    private init(_ pair: KeyPair) throws(PKIError) {
         self.pair = pair
         switch pair {
         case .rsa(let key): publicKey = try ServiceAccountPublicKey(key.publicKey)
@@ -67,14 +67,14 @@ package struct ServiceAccountKey: Sendable {
 
     /// Signs claims (JSON bytes) into a compact JWS.
     package func sign(claims: [UInt8]) throws(PKIError) -> String {
-        let signed = publicKey.tokenHeader + "." + Base64URL.encode(claims)
+        let signingInput = publicKey.tokenHeader + "." + Base64URL.encode(claims)
         do {
             switch pair {
             case .rsa(let key):
-                let made = try key.signature(for: SHA256.hash(data: Array(signed.utf8)), padding: .insecurePKCS1v1_5)
-                return signed + "." + Base64URL.encode(made.rawRepresentation)
+                let signature = try key.signature(for: SHA256.hash(data: Array(signingInput.utf8)), padding: .insecurePKCS1v1_5)
+                return signingInput + "." + Base64URL.encode(signature.rawRepresentation)
             case .p256(let key):
-                return signed + "." + Base64URL.encode(try key.signature(for: Array(signed.utf8)).rawRepresentation)
+                return signingInput + "." + Base64URL.encode(try key.signature(for: Array(signingInput.utf8)).rawRepresentation)
             }
         } catch {
             throw .badSignature("signing: \(error)")

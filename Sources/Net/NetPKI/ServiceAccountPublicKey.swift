@@ -15,9 +15,9 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
     package let algorithm: SignatureAlgorithm
     /// base64url of the SHA-256 of the SubjectPublicKeyInfo, as upstream derives it.
     package let keyID: String
-    /// The SubjectPublicKeyInfo.
+    /// The SubjectPublicKeyInfo in PEM.
     package let pem: String
-    /// The member of a JSON Web Key Set (RFC 7517 §4).
+    /// The key as a JSON Web Key (RFC 7517 §4).
     package let jwk: String
 
     init(_ rsa: _RSA.Signing.PublicKey) throws(PKIError) {
@@ -44,6 +44,7 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
             curve: "P-256", .es256, point: Array(key.rawRepresentation), der: Array(key.derRepresentation))
     }
 
+    /// `type` and `numbers` are fragments of the JSON Web Key: its `kty` member, and the members with the key itself.
     private init(
         _ key: VerificationKey, _ algorithm: SignatureAlgorithm, der: [UInt8], _ type: String, _ numbers: String
     ) {
@@ -79,16 +80,16 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
 
     /// Every key of a PEM text, in its order: public keys, certificates, and private keys, whose public half counts.
     package static func all(pem: String) throws(PKIError) -> [Self] {
-        var found: [Self] = []
+        var keys: [Self] = []
         for block in PEMBlock.all(in: pem) {
             guard
                 block.type.hasSuffix("PUBLIC KEY") || block.type.hasSuffix("PRIVATE KEY") || block.type == "CERTIFICATE"
             else { continue }
             let key = try read(block)
-            if !found.contains(key) { found.append(key) }
+            if !keys.contains(key) { keys.append(key) }
         }
-        guard !found.isEmpty else { throw .malformed("the text has no RSA or ECDSA key") }
-        return found
+        guard !keys.isEmpty else { throw .malformed("the text has no RSA or ECDSA key") }
+        return keys
     }
 
     private static func read(_ block: PEMBlock) throws(PKIError) -> Self {
@@ -114,7 +115,8 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
         guard parts.count == 3, let header = Base64URL.decode(parts[0]), let claims = Base64URL.decode(parts[1]),
             let signature = Base64URL.decode(parts[2])
         else { throw .malformed("the token is not a compact JWS") }
-        let text = String(decoding: header.filter { $0 != 0x20 }, as: UTF8.self)
+        // The header is searched and not parsed. That is safe because only the key's own algorithm is ever used.
+        let text = String(decoding: header.filter { $0 != UInt8(ascii: " ") }, as: UTF8.self)
         guard text.contains("\"alg\":\"\(algorithm.rawValue)\"") else {
             throw .unsupported("the token's algorithm is not \(algorithm.rawValue)")
         }

@@ -51,15 +51,15 @@ package struct SubjectKey: Sendable, Equatable {
                 _RSA.Signing.RSASignature(rawRepresentation: signature), for: digest, padding: .PSS)
         }
         if let key = P256.Signing.PublicKey(key) {
-            return readExtension { try P256.Signing.ECDSASignature(derRepresentation: signature) }
+            return nilOnError { try P256.Signing.ECDSASignature(derRepresentation: signature) }
                 .map { key.isValidSignature($0, for: digest) } ?? false
         }
         if let key = P384.Signing.PublicKey(key) {
-            return readExtension { try P384.Signing.ECDSASignature(derRepresentation: signature) }
+            return nilOnError { try P384.Signing.ECDSASignature(derRepresentation: signature) }
                 .map { key.isValidSignature($0, for: digest) } ?? false
         }
         guard let key = P521.Signing.PublicKey(key) else { return false }
-        return readExtension { try P521.Signing.ECDSASignature(derRepresentation: signature) }
+        return nilOnError { try P521.Signing.ECDSASignature(derRepresentation: signature) }
             .map { key.isValidSignature($0, for: digest) } ?? false
     }
 
@@ -82,7 +82,7 @@ package enum PodKeyType: String, Sendable, CaseIterable {
     /// A new key (PKCS#8, PEM) and an empty request that it signed (PKCS#10, DER). RSA keys take up to seconds.
     package func make() throws(PKIError) -> (keyPEM: String, request: [UInt8]) {
         do {
-            let (key, pem) = try pair()
+            let (key, pem) = try generateKey()
             let request = try CertificateSigningRequest(
                 version: .v1, subject: DistinguishedName(), privateKey: key, attributes: .init())
             var serializer = DER.Serializer()
@@ -91,7 +91,7 @@ package enum PodKeyType: String, Sendable, CaseIterable {
         } catch { throw .malformed("making a key: \(error)") }
     }
 
-    private func pair() throws -> (Certificate.PrivateKey, String) {
+    private func generateKey() throws -> (key: Certificate.PrivateKey, pem: String) {
         switch self {
         case .rsa3072, .rsa4096:
             let key = try _RSA.Signing.PrivateKey(keySize: self == .rsa3072 ? .bits3072 : .bits4096)

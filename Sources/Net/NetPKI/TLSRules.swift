@@ -34,8 +34,8 @@ package struct TLSRules: Hashable, Sendable {
             throw .malformed("the oldest version of TLS, \(self.minimum.rawValue), is newer than the newest")
         }
         let names = (suites ?? "").split(separator: ",").map(String.init)
-        for name in names where Self.offered[name] == nil {
-            throw .malformed("the cipher suite \(name) is not offered; these are: \(Self.offered.keys.sorted())")
+        for name in names where Self.modernSuites[name] == nil {
+            throw .malformed("the cipher suite \(name) is not offered; these are: \(Self.modernSuites.keys.sorted())")
         }
         guard names.isEmpty || self.minimum == .v12 else {
             throw .malformed("cipher suites cannot be chosen for TLS 1.3 alone")
@@ -52,12 +52,13 @@ package struct TLSRules: Hashable, Sendable {
         }
         self.minimum = version
         let names = (suites ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
-        let known = Self.offered.merging(Self.older) { $1 }
-        for name in names where known[name] == nil && !Self.fixed.contains(name) {
-            let all = (Array(known.keys) + Self.fixed).sorted().joined(separator: ", ")
+        let supportedSuites = Self.modernSuites.merging(Self.legacySuites) { $1 }
+        for name in names where supportedSuites[name] == nil && !Self.tls13Suites.contains(name) {
+            let all = (Array(supportedSuites.keys) + Self.tls13Suites).sorted().joined(separator: ", ")
             throw .malformed("the cipher suite \(name) is not offered; these are: \(all)")
         }
-        self.suites = names.filter { known[$0] != nil }
+        self.suites = names.filter { supportedSuites[$0] != nil }
+        // If only TLS 1.3 suites are named, no suite is left for TLS 1.2.
         if !names.isEmpty && self.suites.isEmpty { self.minimum = .v13 }
     }
 
@@ -68,8 +69,8 @@ package struct TLSRules: Hashable, Sendable {
         return version
     }
 
-    /// The default suites, all with forward secrecy and authenticated encryption. Two also have an older name.
-    private static let offered: [String: NIOTLSCipher] = [
+    /// The TLS 1.2 suites with forward secrecy and authenticated encryption. Two also have an older name.
+    private static let modernSuites: [String: NIOTLSCipher] = [
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": .TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
         "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": .TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
         "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256": .TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
@@ -82,7 +83,7 @@ package struct TLSRules: Hashable, Sendable {
 
     /// Suites without forward secrecy or authenticated encryption. A listener offers them only if the operator names
     /// them.
-    private static let older: [String: NIOTLSCipher] = [
+    private static let legacySuites: [String: NIOTLSCipher] = [
         "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA": .TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA,
         "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA": .TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA,
         "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA": .TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA,
@@ -93,11 +94,11 @@ package struct TLSRules: Hashable, Sendable {
         "TLS_RSA_WITH_AES_256_GCM_SHA384": .TLS_RSA_WITH_AES_256_GCM_SHA384
     ]
 
-    /// The suites of TLS 1.3.
-    private static let fixed = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]
+    /// The suites of TLS 1.3, which are always enabled.
+    private static let tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]
 
     /// The suites of a listener that names none, best first.
-    private static let usual: [NIOTLSCipher] = [
+    private static let listenerDefaultSuites: [NIOTLSCipher] = [
         .TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, .TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
         .TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, .TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
         .TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, .TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256
@@ -108,11 +109,11 @@ package struct TLSRules: Hashable, Sendable {
     func apply(to configuration: inout TLSConfiguration, isListener: Bool) {
         configuration.minimumTLSVersion = minimum.value
         if maximum != .v13 { configuration.maximumTLSVersion = maximum.value }
-        let chosen = suites.compactMap { Self.offered[$0] ?? Self.older[$0] }
+        let chosen = suites.compactMap { Self.modernSuites[$0] ?? Self.legacySuites[$0] }
         if !chosen.isEmpty {
             configuration.cipherSuiteValues = chosen
         } else if isListener {
-            configuration.cipherSuiteValues = Self.usual
+            configuration.cipherSuiteValues = Self.listenerDefaultSuites
         }
     }
 }

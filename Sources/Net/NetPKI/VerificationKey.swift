@@ -26,13 +26,13 @@ package struct VerificationKey: Sendable {
     }
 
     /// The maximum size of an RSA modulus in bytes, because the cost of a check grows with it.
-    static let modulusMax = 1024
+    static let modulusBytesMax = 1024
 
     private let key: Key
 
     /// An RSA key from big-endian numbers.
     package init(modulus: [UInt8], exponent: [UInt8]) throws(PKIError) {
-        guard modulus.count <= Self.modulusMax, exponent.count <= 8 else {
+        guard modulus.count <= Self.modulusBytesMax, exponent.count <= 8 else {
             throw .unsupported("the RSA key is too long")
         }
         do { key = .rsa(try _RSA.Signing.PublicKey(n: modulus, e: exponent)) } catch {
@@ -40,16 +40,17 @@ package struct VerificationKey: Sendable {
         }
     }
 
-    /// `curve` is `P-256`, `P-384` or `P-521`.
+    /// An elliptic-curve key from big-endian coordinates. `curve` is `P-256`, `P-384` or `P-521`.
     package init(curve: String, x: [UInt8], y: [UInt8]) throws(PKIError) {
-        guard let size = ["P-256": 32, "P-384": 48, "P-521": 66][curve] else {
+        guard let coordinateBytes = ["P-256": 32, "P-384": 48, "P-521": 66][curve] else {
             throw .unsupported("the curve \(curve) is not known")
         }
-        guard x.count <= size, y.count <= size else { throw .malformed("EC key: a coordinate is too long") }
-        func padded(_ bytes: [UInt8]) -> [UInt8] { [UInt8](repeating: 0, count: size - bytes.count) + bytes }
+        guard x.count <= coordinateBytes, y.count <= coordinateBytes else { throw .malformed("EC key: a coordinate is too long") }
+        func padded(_ bytes: [UInt8]) -> [UInt8] { [UInt8](repeating: 0, count: coordinateBytes - bytes.count) + bytes }
+        // In the X9.63 format, the first byte 4 marks an uncompressed point.
         let point = [4] + padded(x) + padded(y)
         do {
-            switch size {
+            switch coordinateBytes {
             case 32: key = .p256(try P256.Signing.PublicKey(x963Representation: point))
             case 48: key = .p384(try P384.Signing.PublicKey(x963Representation: point))
             default: key = .p521(try P521.Signing.PublicKey(x963Representation: point))
@@ -59,23 +60,24 @@ package struct VerificationKey: Sendable {
         }
     }
 
-    package func isValid(_ signature: [UInt8], for signed: [UInt8], _ algorithm: SignatureAlgorithm) -> Bool {
+    /// Verifies a JWS signature. Returns false if the algorithm does not fit the type of the key.
+    package func isValid(_ signature: [UInt8], for message: [UInt8], _ algorithm: SignatureAlgorithm) -> Bool {
         switch (key, algorithm) {
-        case (.rsa(let key), .rs256): Self.isValid(signature, SHA256.hash(data: signed), key, .insecurePKCS1v1_5)
-        case (.rsa(let key), .rs384): Self.isValid(signature, SHA384.hash(data: signed), key, .insecurePKCS1v1_5)
-        case (.rsa(let key), .rs512): Self.isValid(signature, SHA512.hash(data: signed), key, .insecurePKCS1v1_5)
-        case (.rsa(let key), .ps256): Self.isValid(signature, SHA256.hash(data: signed), key, .PSS)
-        case (.rsa(let key), .ps384): Self.isValid(signature, SHA384.hash(data: signed), key, .PSS)
-        case (.rsa(let key), .ps512): Self.isValid(signature, SHA512.hash(data: signed), key, .PSS)
+        case (.rsa(let key), .rs256): Self.isValid(signature, SHA256.hash(data: message), key, .insecurePKCS1v1_5)
+        case (.rsa(let key), .rs384): Self.isValid(signature, SHA384.hash(data: message), key, .insecurePKCS1v1_5)
+        case (.rsa(let key), .rs512): Self.isValid(signature, SHA512.hash(data: message), key, .insecurePKCS1v1_5)
+        case (.rsa(let key), .ps256): Self.isValid(signature, SHA256.hash(data: message), key, .PSS)
+        case (.rsa(let key), .ps384): Self.isValid(signature, SHA384.hash(data: message), key, .PSS)
+        case (.rsa(let key), .ps512): Self.isValid(signature, SHA512.hash(data: message), key, .PSS)
         case (.p256(let key), .es256):
-            readExtension { try P256.Signing.ECDSASignature(rawRepresentation: signature) }
-                .map { key.isValidSignature($0, for: signed) } ?? false
+            nilOnError { try P256.Signing.ECDSASignature(rawRepresentation: signature) }
+                .map { key.isValidSignature($0, for: message) } ?? false
         case (.p384(let key), .es384):
-            readExtension { try P384.Signing.ECDSASignature(rawRepresentation: signature) }
-                .map { key.isValidSignature($0, for: signed) } ?? false
+            nilOnError { try P384.Signing.ECDSASignature(rawRepresentation: signature) }
+                .map { key.isValidSignature($0, for: message) } ?? false
         case (.p521(let key), .es512):
-            readExtension { try P521.Signing.ECDSASignature(rawRepresentation: signature) }
-                .map { key.isValidSignature($0, for: signed) } ?? false
+            nilOnError { try P521.Signing.ECDSASignature(rawRepresentation: signature) }
+                .map { key.isValidSignature($0, for: message) } ?? false
         default: false
         }
     }

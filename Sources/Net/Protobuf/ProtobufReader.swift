@@ -16,31 +16,34 @@ package struct ProtobufError: Error, Sendable, Hashable, CustomStringConvertible
 package struct ProtobufReader: Sendable {
     package enum WireType: UInt8, Sendable { case varint = 0, fixed64 = 1, bytes = 2, fixed32 = 5 }
 
-    private static let fieldMax: UInt64 = 1 << 29 - 1
+    private static let fieldMax: UInt64 = (1 << 29) - 1
 
     private let bytes: ArraySlice<UInt8>
-    private var at: Int
+    private var position: Int
     /// The field that `next` stopped at.
     package private(set) var field: UInt32 = 0
     package private(set) var wireType = WireType.varint
+    /// Whether the current field's value is still unread, so that `next` must skip it.
     private var isUnread = false
 
     package init(_ bytes: [UInt8]) { self.init(bytes[...]) }
 
     package init(_ bytes: ArraySlice<UInt8>) {
         self.bytes = bytes
-        at = bytes.startIndex
+        position = bytes.startIndex
     }
 
     /// Steps to the next field; false at the end. A field that was not read is skipped.
     package mutating func next() throws(ProtobufError) -> Bool {
         if isUnread { try skip() }
-        guard at < bytes.endIndex else { return false }
+        guard position < bytes.endIndex else { return false }
         let tag = try rawVarint()
-        guard let type = WireType(rawValue: UInt8(tag & 7)), tag >> 3 > 0, tag >> 3 <= Self.fieldMax else {
+        // A tag has the wire type in its low three bits, and the field number above them.
+        let number = tag >> 3
+        guard let type = WireType(rawValue: UInt8(tag & 7)), number > 0, number <= Self.fieldMax else {
             throw Self.illegalTag(tag)
         }
-        field = UInt32(tag >> 3)
+        field = UInt32(number)
         wireType = type
         isUnread = true
         return true
@@ -62,6 +65,7 @@ package struct ProtobufReader: Sendable {
     package mutating func bool() throws(ProtobufError) -> Bool { try uint64() != 0 }
     package mutating func double() throws(ProtobufError) -> Double { Double(bitPattern: try uint64()) }
 
+    /// Reads a zigzag-encoded integer.
     package mutating func sint64() throws(ProtobufError) -> Int64 {
         let raw = try uint64()
         return Int64(bitPattern: raw >> 1) ^ -Int64(bitPattern: raw & 1)
@@ -72,10 +76,10 @@ package struct ProtobufReader: Sendable {
         guard wireType == .bytes else { throw wrongType }
         isUnread = false
         let length = try rawVarint()
-        guard length <= UInt64(bytes.endIndex - at) else { throw .truncated }
-        let end = at + Int(length)
-        defer { at = end }
-        return bytes[at..<end]
+        guard length <= UInt64(bytes.endIndex - position) else { throw .truncated }
+        let end = position + Int(length)
+        defer { position = end }
+        return bytes[position..<end]
     }
 
     package mutating func byteArray() throws(ProtobufError) -> [UInt8] { Array(try slice()) }
@@ -102,25 +106,27 @@ package struct ProtobufReader: Sendable {
     package mutating func packedInts(_ body: (Int64) -> Void) throws(ProtobufError) {
         guard wireType == .bytes else { return body(try int64()) }
         var inner = ProtobufReader(try slice())
-        while inner.at < inner.bytes.endIndex { body(Int64(bitPattern: try inner.rawVarint())) }
+        while inner.position < inner.bytes.endIndex { body(Int64(bitPattern: try inner.rawVarint())) }
     }
 
     private mutating func skip() throws(ProtobufError) {
         if wireType == .bytes { _ = try slice() } else { _ = try uint64() }
     }
 
+    /// Reads a little-endian integer of `count` bytes.
     private mutating func fixed(_ count: Int) throws(ProtobufError) -> UInt64 {
-        guard bytes.endIndex - at >= count else { throw .truncated }
+        guard bytes.endIndex - position >= count else { throw .truncated }
         var value: UInt64 = 0
-        for index in 0..<count { value |= UInt64(bytes[at + index]) << UInt64(8 * index) }
-        at += count
+        for index in 0..<count { value |= UInt64(bytes[position + index]) << UInt64(8 * index) }
+        position += count
         return value
     }
 
+    /// Reads a varint: seven bits per byte, lowest first, with the top bit set in all bytes but the last.
     private mutating func rawVarint() throws(ProtobufError) -> UInt64 {
-        if at < bytes.endIndex, bytes[at] < 0x80 {
-            at += 1
-            return UInt64(bytes[at - 1])
+        if position < bytes.endIndex, bytes[position] < 0x80 {
+            position += 1
+            return UInt64(bytes[position - 1])
         }
         return try longVarint()
     }
@@ -128,10 +134,11 @@ package struct ProtobufReader: Sendable {
     private mutating func longVarint() throws(ProtobufError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
+        // A varint has at most ten bytes.
         while shift < 70 {
-            guard at < bytes.endIndex else { throw .truncated }
-            let byte = bytes[at]
-            at += 1
+            guard position < bytes.endIndex else { throw .truncated }
+            let byte = bytes[position]
+            position += 1
             value |= UInt64(byte & 0x7F) << shift
             if byte < 0x80 { return value }
             shift += 7
@@ -142,8 +149,9 @@ package struct ProtobufReader: Sendable {
     private var wrongType: ProtobufError { ProtobufError(message: "proto: wrong wireType for field \(field)") }
 
     private static func illegalTag(_ tag: UInt64) -> ProtobufError {
-        let isNumber = (1...fieldMax).contains(tag >> 3)
-        return ProtobufError(
-            message: "proto: illegal " + (isNumber ? "wireType \(tag & 7)" : "tag \(tag >> 3) (wire type \(tag & 7))"))
+        let number = tag >> 3
+        let type = tag & 7
+        if (1...fieldMax).contains(number) { return ProtobufError(message: "proto: illegal wireType \(type)") }
+        return ProtobufError(message: "proto: illegal tag \(number) (wire type \(type))")
     }
 }

@@ -34,9 +34,10 @@ package struct ProtobufWriter: Sendable {
     }
 
     private mutating func tag(_ number: UInt32, _ type: ProtobufReader.WireType) {
-        varint(UInt64(number) << 3 | UInt64(type.rawValue))
+        varint((UInt64(number) << 3) | UInt64(type.rawValue))
     }
 
+    /// Writes seven bits per byte, lowest first. The top bit marks that another byte follows.
     private mutating func varint(_ value: UInt64) {
         var rest = value
         while rest >= 0x80 {
@@ -58,6 +59,7 @@ extension ProtobufWriter {
     package mutating func int(_ number: UInt32, _ value: Int) { int64(number, Int64(value)) }
     package mutating func bool(_ number: UInt32, _ value: Bool) { uint64(number, value ? 1 : 0) }
 
+    /// Writes an integer in zigzag encoding, which keeps small negative numbers short.
     package mutating func sint64(_ number: UInt32, _ value: Int64) {
         uint64(number, UInt64(bitPattern: value << 1) ^ UInt64(bitPattern: value >> 63))
     }
@@ -79,7 +81,7 @@ extension ProtobufWriter {
         if !value.isEmpty { payload(number, value) }
     }
 
-    /// A repeated text; empty elements are written.
+    /// A repeated string field; empty elements are written.
     package mutating func strings(_ number: UInt32, _ values: [String]) {
         for value in values { payload(number, value.utf8) }
     }

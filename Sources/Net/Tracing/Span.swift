@@ -1,6 +1,7 @@
 // A tracing span, and its encoding in the OpenTelemetry protocol (OTLP 1.x, protobuf). No I/O.
 import Protobuf
 
+/// The value of a span's attribute.
 package enum SpanValue: Sendable, Hashable, ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral {
     case text(String)
     case number(Int64)
@@ -10,7 +11,7 @@ package enum SpanValue: Sendable, Hashable, ExpressibleByStringInterpolation, Ex
 }
 
 package struct Span: Sendable {
-    /// The numbers of OTLP's `SpanKind`.
+    /// The numbers of OTLP's `SpanKind`. `inside` is OTLP's INTERNAL.
     package enum Kind: UInt64, Sendable { case inside = 1, server = 2 }
 
     /// Longer strings are truncated, since clients choose some of them.
@@ -44,6 +45,7 @@ package struct Span: Sendable {
 
     /// The body of one request to a collector (`ExportTraceServiceRequest`).
     package static func report(_ spans: [Span], from resource: [(name: String, value: SpanValue)]) -> [UInt8] {
+        // The nesting: `ResourceSpans` {1 resource, 2 `ScopeSpans` {1 scope, 2 spans}}.
         var report = ProtobufWriter(capacity: spans.count * 256)
         report.message(1) { group in
             group.message(1) { $0.attributes(1, resource) }
@@ -55,34 +57,39 @@ package struct Span: Sendable {
         return report.bytes
     }
 
+    /// Writes the fields of OTLP's `Span` message.
     private func write(to message: inout ProtobufWriter) {
-        message.byteArray(1, Self.bytes(context.trace.high) + Self.bytes(context.trace.low))
-        message.byteArray(2, Self.bytes(context.span))
-        if parent != 0 { message.byteArray(4, Self.bytes(parent)) }
-        message.string(5, Self.cut(name))
+        message.byteArray(1, Self.bigEndianBytes(context.trace.high) + Self.bigEndianBytes(context.trace.low))
+        message.byteArray(2, Self.bigEndianBytes(context.span))
+        if parent != 0 { message.byteArray(4, Self.bigEndianBytes(parent)) }
+        message.string(5, Self.truncated(name))
         message.uint64(6, kind.rawValue)
         message.field(7, fixed64: Self.nanoseconds(start))
         message.field(8, fixed64: Self.nanoseconds(end))
         message.attributes(9, attributes)
         if let failure {
             message.message(15) { status in
-                status.string(2, Self.cut(failure))
-                status.uint64(3, 2)
+                status.string(2, Self.truncated(failure))
+                let statusCodeError: UInt64 = 2
+                status.uint64(3, statusCodeError)
             }
         }
     }
 
-    private static func bytes(_ value: UInt64) -> [UInt8] {
+    private static func bigEndianBytes(_ value: UInt64) -> [UInt8] {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: value >> UInt64($0)) }
     }
 
     /// Converts seconds to nanoseconds, rounded to microseconds because a Double cannot hold current timestamps more
     /// precisely.
     private static func nanoseconds(_ seconds: Double) -> UInt64 {
-        UInt64((max(0, min(seconds, 1.8e10)) * 1e6).rounded()) * 1000
+        // The upper limit keeps the result within `UInt64`.
+        let clamped = max(0, min(seconds, 1.8e10))
+        let microseconds = UInt64((clamped * 1e6).rounded())
+        return microseconds * 1000
     }
 
-    static func cut(_ text: String) -> String {
+    static func truncated(_ text: String) -> String {
         text.utf8.count <= textBytesMax ? text : String(decoding: text.utf8.prefix(textBytesMax), as: UTF8.self)
     }
 }
@@ -95,7 +102,7 @@ extension ProtobufWriter {
                 pair.string(1, name)
                 pair.message(2) { content in
                     switch value {
-                    case .text(let text): content.field(1, string: Span.cut(text))
+                    case .text(let text): content.field(1, string: Span.truncated(text))
                     case .number(let number): content.field(3, varint: UInt64(bitPattern: number))
                     }
                 }

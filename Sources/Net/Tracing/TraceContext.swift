@@ -37,19 +37,21 @@ package struct TraceContext: Hashable, Sendable {
         self.isSampled = isSampled
     }
 
-    /// Reads the header. Later versions of the format may have more fields, which are left out.
+    /// Parses the header, which is 55 bytes of `VERSION-TRACE-SPAN-FLAGS` with 2, 32, 16 and 2 lowercase hexadecimal
+    /// digits. Versions after 0 may append more fields, which are ignored.
     package init?(traceparent text: String) {
         let bytes = Array(text.utf8.prefix(57))
         let hyphen = UInt8(ascii: "-")
         guard bytes.count >= 55, bytes[2] == hyphen, bytes[35] == hyphen, bytes[52] == hyphen,
-            let version = Hex.number(bytes[..<2], capitals: false), version != 0xff,
+            let version = Hex.number(bytes[..<2], allowsUppercase: false), version != 0xff,
             bytes.count == 55 || (version != 0 && bytes[55] == hyphen),
-            let high = Hex.number(bytes[3..<19], capitals: false),
-            let low = Hex.number(bytes[19..<35], capitals: false),
-            let span = Hex.number(bytes[36..<52], capitals: false), span != 0,
-            let flags = Hex.number(bytes[53..<55], capitals: false), let trace = TraceID(high: high, low: low)
+            let high = Hex.number(bytes[3..<19], allowsUppercase: false),
+            let low = Hex.number(bytes[19..<35], allowsUppercase: false),
+            let span = Hex.number(bytes[36..<52], allowsUppercase: false), span != 0,
+            let flags = Hex.number(bytes[53..<55], allowsUppercase: false), let trace = TraceID(high: high, low: low)
         else { return nil }
-        self.init(trace: trace, span: span, isSampled: flags & 1 == 1)
+        let sampledFlag: UInt64 = 1
+        self.init(trace: trace, span: span, isSampled: (flags & sampledFlag) != 0)
     }
 
     /// The value of the header.
@@ -61,8 +63,8 @@ package struct TraceContext: Hashable, Sendable {
     /// The context of a pod's trace, which masters and kubelets derive alike: from the pod's annotation, or else from
     /// its UID.
     package init?(uid: String, annotation: String?) {
-        if let given = annotation.flatMap({ TraceContext(traceparent: $0) }) {
-            self = given
+        if let annotated = annotation.flatMap({ TraceContext(traceparent: $0) }) {
+            self = annotated
         } else if let trace = TraceID(uid) {
             self.init(trace: trace, span: trace.low)
         } else {
@@ -73,13 +75,13 @@ package struct TraceContext: Hashable, Sendable {
 
 enum Hex {
     /// Parses up to 16 hexadecimal digits; nil if there is any other character.
-    static func number(_ digits: some Collection<UInt8>, capitals: Bool = true) -> UInt64? {
+    static func number(_ digits: some Collection<UInt8>, allowsUppercase: Bool = true) -> UInt64? {
         var value: UInt64 = 0
         for digit in digits {
             switch digit {
             case UInt8(ascii: "0")...UInt8(ascii: "9"): value = value << 4 | UInt64(digit - UInt8(ascii: "0"))
             case UInt8(ascii: "a")...UInt8(ascii: "f"): value = value << 4 | UInt64(digit - UInt8(ascii: "a") + 10)
-            case UInt8(ascii: "A")...UInt8(ascii: "F") where capitals:
+            case UInt8(ascii: "A")...UInt8(ascii: "F") where allowsUppercase:
                 value = value << 4 | UInt64(digit - UInt8(ascii: "A") + 10)
             default: return nil
             }

@@ -1,6 +1,6 @@
 // Sends finished spans to an OpenTelemetry collector (OTLP over HTTP). Work that is traced never waits for it: `record`
-// appends to a queue with a limit, and a full queue drops new spans and counts them. A collector that does not answer
-// is asked again with growing pauses.
+// appends to a queue with a limit, and a full queue drops new spans and counts them. Failed sends are retried with
+// exponential backoff.
 import Logging
 import NIOCore
 import NetHTTP
@@ -13,12 +13,13 @@ package struct TracingError: Error, Sendable, CustomStringConvertible {
 }
 
 package struct TracerSettings: Sendable {
-    static let standardTarget = "/v1/traces"
+    static let defaultPath = "/v1/traces"
 
     let endpoint: HTTPEndpoint
     let target: String
     /// The share of requests without a context of their own that are traced, from 0 to 1.
     package let share: Double
+    /// The capacity of the queue of unsent spans.
     package var spansMax = 8192
 
     /// `url` is the collector's. If it has no path, `/v1/traces` is used.
@@ -29,25 +30,25 @@ package struct TracerSettings: Sendable {
             throw TracingError(description: "the share of traced requests is between 0 and 1, not \(share)")
         }
         self.endpoint = endpoint
-        target = path == "/" ? Self.standardTarget : path
+        target = path == "/" ? Self.defaultPath : path
         self.share = share
     }
 }
 
 package final class Tracer: Sendable {
     private static let batchMax = 512
-    private static let pause = Duration.seconds(1)
-    private static let pauseMax = Duration.seconds(30)
-    private static let answerTime = TimeAmount.seconds(10)
+    private static let sendInterval = Duration.seconds(1)
+    private static let backoffMax = Duration.seconds(30)
+    private static let responseTimeout = TimeAmount.seconds(10)
     /// The response timeout during shutdown.
-    private static let lastAnswerTime = TimeAmount.seconds(1)
+    private static let shutdownTimeout = TimeAmount.seconds(1)
 
     private struct Queue {
         var spans: [Span] = []
         var sent = 0
         var dropped = 0
         /// The status of the last response, if it was a permanent rejection.
-        var refusal: Int?
+        var rejectionStatus: Int?
     }
 
     private let settings: TracerSettings
@@ -71,7 +72,7 @@ package final class Tracer: Sendable {
 
     deinit { sender.withLock { $0?.cancel() } }
 
-    /// Spans that a collector took, and spans that were dropped.
+    /// The numbers of spans that the collector accepted, and of spans that were dropped.
     package var counts: (sent: Int, dropped: Int) { queue.withLock { ($0.sent, $0.dropped) } }
 
     /// Adds these counts to the metrics.
@@ -86,7 +87,7 @@ package final class Tracer: Sendable {
     }
 
     /// Creates the context of a new span: in the trace of `caller` if there is one, and otherwise in a new trace.
-    package func begin(after caller: TraceContext?) -> TraceContext {
+    package func newContext(after caller: TraceContext?) -> TraceContext {
         let span = UInt64.random(in: 1...UInt64.max)
         if let caller { return TraceContext(trace: caller.trace, span: span, isSampled: caller.isSampled) }
         let high = UInt64.random(in: 1...UInt64.max), low = UInt64.random(in: 1...UInt64.max)
@@ -97,7 +98,9 @@ package final class Tracer: Sendable {
     /// Every process makes the same sampling decision for a trace. The last 56 bits of a trace ID are random, also when
     /// it is a uid.
     private func isSampled(_ trace: TraceID) -> Bool {
-        Double(trace.low & 0x00ff_ffff_ffff_ffff) / 0x1p56 < settings.share
+        let randomBits = trace.low & 0x00ff_ffff_ffff_ffff
+        let fraction = Double(randomBits) / 0x1p56
+        return fraction < settings.share
     }
 
     /// The context of the span that created the pod. All later spans about the pod are its descendants.
@@ -117,32 +120,33 @@ package final class Tracer: Sendable {
     /// Makes one last attempt to send the queued spans, and shuts down.
     package func stop() async {
         // Waits for the background sender first, because two concurrent batches would contain the same spans.
-        let last = sender.withLock { $0 }
-        last?.cancel()
-        await last?.value
-        _ = await sendBatch(within: Self.lastAnswerTime)
+        let senderTask = sender.withLock { $0 }
+        senderTask?.cancel()
+        await senderTask?.value
+        _ = await sendBatch(within: Self.shutdownTimeout)
         await http.shutdown()
     }
 
+    /// The loop of the background sender. `tracer` returns a weak reference, so the loop does not keep it alive.
     private static func run(_ tracer: () -> Tracer?) async {
-        var pause = Self.pause
+        var pause = Self.sendInterval
         while !Task.isCancelled {
             do { try await Task.sleep(for: pause) } catch { return }
             guard let tracer = tracer() else { return }
-            var isTaken = true
-            while isTaken, tracer.queue.withLock({ !$0.spans.isEmpty }) { isTaken = await tracer.sendBatch() }
-            if isTaken {
-                pause = Self.pause
+            var isReachable = true
+            while isReachable, tracer.queue.withLock({ !$0.spans.isEmpty }) { isReachable = await tracer.sendBatch() }
+            if isReachable {
+                pause = Self.sendInterval
             } else {
-                if pause == Self.pause { tracer.logger.warning("the collector of traces does not take spans") }
-                pause = min(pause * 2, Self.pauseMax)
+                if pause == Self.sendInterval { tracer.logger.warning("cannot send spans to the trace collector; retrying") }
+                pause = min(pause * 2, Self.backoffMax)
             }
         }
     }
 
     /// Sends one batch. Returns false, and keeps the spans, if the attempt should be repeated. Spans that the collector
     /// rejects permanently are dropped.
-    private func sendBatch(within time: TimeAmount = answerTime) async -> Bool {
+    private func sendBatch(within time: TimeAmount = responseTimeout) async -> Bool {
         let batch = queue.withLock { Array($0.spans.prefix(Self.batchMax)) }
         if batch.isEmpty { return true }
         let request = HTTPClientRequest(
@@ -151,20 +155,20 @@ package final class Tracer: Sendable {
             body: ByteBuffer(bytes: Span.report(batch, from: resource)), timeout: time)
         let status: Int
         do { status = try await http.send(request).status } catch {
-            logger.debug("spans are not sent", metadata: ["error": "\(error)"])
+            logger.debug("sending spans failed", metadata: ["error": "\(error)"])
             return false
         }
         // OTLP: only these answers ask for another attempt.
         if [429, 502, 503, 504].contains(status) { return false }
-        let isTaken = (200..<300).contains(status)
+        let isAccepted = (200..<300).contains(status)
         let shouldLog = queue.withLock { queue in
-            defer { queue.refusal = isTaken ? nil : status }
-            return !isTaken && queue.refusal != status
+            defer { queue.rejectionStatus = isAccepted ? nil : status }
+            return !isAccepted && queue.rejectionStatus != status
         }
-        if shouldLog { logger.warning("the collector of traces refuses spans", metadata: ["status": "\(status)"]) }
+        if shouldLog { logger.warning("the trace collector rejected spans", metadata: ["status": "\(status)"]) }
         queue.withLock { queue in
             queue.spans.removeFirst(min(batch.count, queue.spans.count))
-            if isTaken { queue.sent += batch.count } else { queue.dropped += batch.count }
+            if isAccepted { queue.sent += batch.count } else { queue.dropped += batch.count }
         }
         return true
     }

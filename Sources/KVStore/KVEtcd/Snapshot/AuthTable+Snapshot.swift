@@ -7,11 +7,12 @@ extension AuthTable {
     private static let enabledKey = Array("authEnabled".utf8)
     private static let revisionKey = Array("authRevision".utf8)
 
+    /// Reads the users and roles of a snapshot file.
     init(snapshot file: BoltReader) throws {
         var table = AuthTable()
         try file.forEach("auth") { key, value in
             if key.elementsEqual(Self.enabledKey) { table.isEnabled = value.elementsEqual([1]) }
-            if key.elementsEqual(Self.revisionKey), let number = unsigned(value) { table.revision = number }
+            if key.elementsEqual(Self.revisionKey), let number = decodeBigEndian(value) { table.revision = number }
             return true
         }
         try file.forEach("authUsers") { _, value in
@@ -41,7 +42,7 @@ extension AuthTable {
 extension SnapshotContents {
     /// Prepares the users for a restore, and returns those that need a new password afterwards. Throws if users and
     /// roles exceed the size limit, or if authentication is enabled and `root` has an etcd password hash, which Tern
-    /// cannot verify.
+    /// cannot verify. A `rootPassword` replaces the password of `root` first.
     package mutating func adoptUsers(rootPassword: [UInt8]?) throws -> [Key] {
         if let rootPassword {
             guard auth.users[AuthTable.root]?.hasNoPassword == false else {
@@ -51,8 +52,8 @@ extension SnapshotContents {
             let hash = try PasswordHash(rootPassword, salt: Array(digest.prefix(16)))
             try auth.setPassword(of: AuthTable.root, hash.stored)
         }
-        let foreign = auth.usersWithForeignPasswords
-        guard !auth.isEnabled || !foreign.contains(AuthTable.root) else {
+        let unverifiableUsers = auth.usersWithForeignPasswords
+        guard !auth.isEnabled || !unverifiableUsers.contains(AuthTable.root) else {
             throw BoltError(
                 "the snapshot has authentication enabled, and tern cannot verify etcd's password hashes: "
                     + "give root a new password with --root-password-file")
@@ -60,6 +61,6 @@ extension SnapshotContents {
         guard auth.record(version: 1).bytes.count <= AuthRecord.bytesMax else {
             throw BoltError("the snapshot's users and roles take more than \(AuthRecord.bytesMax) bytes")
         }
-        return foreign
+        return unverifiableUsers
     }
 }

@@ -5,8 +5,8 @@
 /// The root page of a file, and its number of pages.
 package struct BoltPlan: Hashable, Sendable {
     let root: UInt64
-    let end: UInt64
-    package var bytes: Int { Int(clamping: end) * BoltFormat.pageBytes }
+    let pageCount: UInt64
+    package var bytes: Int { Int(clamping: pageCount) * BoltFormat.pageBytes }
 }
 
 /// One file being counted or written. Buckets come one after the other.
@@ -24,18 +24,21 @@ package final class BoltWriter {
     }
     /// Pages go out in pieces of this size, or larger ones for a larger record.
     package static let pieceBytes = 32 << 10
+    private static let recordBytesLimit = 1 << 30
+    /// The result of the counting pass; nil during that pass.
     private let plan: BoltPlan?
     private let sink: (UnsafeRawBufferPointer) throws -> Void
-    private var nextPage: UInt64 = 2
+    private var nextPage = BoltFormat.firstDataPage
     /// Pages that have not gone out yet.
-    private let gathered = PageBuffer(capacity: pieceBytes + BoltFormat.pageBytes)
-    /// The contents of the next leaf: the number of elements, the elements unless the file is only counted, and their
-    /// keys and values one after the other.
-    private var elementsCount = 0
+    private let pendingPages = PageBuffer(capacity: pieceBytes + BoltFormat.pageBytes)
+    // The leaf page that is being filled. In the counting pass, `elements` and `contents` stay empty.
+    private var elementCount = 0
     private var firstKeyBytes = 0
     private var elements: [Element] = []
+    /// The leaf's keys and values, one after the other.
     private let contents = PageBuffer()
-    private var elementsBytes = BoltFormat.pageHeaderBytes
+    private var leafBytes = BoltFormat.pageHeaderBytes
+    /// The finished pages of the current tree that have no parent yet.
     private var children: [Child] = []
     private var lastKey: [UInt8]?
     private var buckets: [(name: [UInt8], value: [UInt8])] = []
@@ -52,7 +55,7 @@ package final class BoltWriter {
         self.sink = sink
         for page in 0..<2 {
             writeMeta(page: UInt64(page), plan)
-            gathered.pad(to: (page + 1) * BoltFormat.pageBytes)
+            pendingPages.pad(to: (page + 1) * BoltFormat.pageBytes)
         }
     }
 
@@ -62,8 +65,10 @@ package final class BoltWriter {
     package func bucket(_ name: String, _ fill: (BoltWriter) throws -> Void = { _ in }) throws {
         lastKey = nil
         try fill(self)
+        // A bucket's value begins with its root page and its sequence number, which is always 0 here.
         let value = PageBuffer()
-        if elementsCount == 0, children.isEmpty {
+        if elementCount == 0, children.isEmpty {
+            // An empty bucket is stored inline: root page 0, followed by an empty leaf.
             value.put(UInt64(0))
             value.put(UInt64(0))
             value.header(page: 0, flags: BoltFormat.leafFlag, count: 0, overflow: 0)
@@ -79,52 +84,52 @@ package final class BoltWriter {
         if let lastKey, !lastKey.lexicographicallyPrecedes(key) { throw BoltError("keys are out of order") }
         guard !key.isEmpty else { throw BoltError("a record without a key") }
         lastKey = key
-        try append(0, key, value)
+        try append(flags: 0, key, value)
     }
 
     /// Adds a record with the given sizes to the current bucket. The caller must keep the keys ascending. `write`
     /// produces the bytes, and is not called in the counting pass.
     @inline(__always)
     func add(keyBytes: Int, valueBytes: Int, _ write: (inout RecordWriter) -> Void) throws {
-        try make(room: keyBytes, valueBytes, flags: 0)
+        try reserve(keyBytes: keyBytes, valueBytes: valueBytes, flags: 0)
         guard !isCounting else { return }
         guard contents.record(keyBytes + valueBytes, write) else {
             throw BoltError("a record differs from its announced size")
         }
     }
 
-    /// Writes the rest, with the tree of buckets.
+    /// Writes the root bucket, which lists the others, and flushes. Returns the plan that a writing pass needs.
     package func finish() throws -> BoltPlan {
         for bucket in buckets.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) {
-            try append(BoltFormat.bucketElement, bucket.name, bucket.value)
+            try append(flags: BoltFormat.bucketElement, bucket.name, bucket.value)
         }
-        let found = BoltPlan(root: try finishTree(), end: nextPage)
-        if let plan, plan != found { throw BoltError("the file became \(found) instead of \(plan)") }
-        if gathered.count > 0 { try sink(gathered.bytes) }
-        return found
+        let result = BoltPlan(root: try finishTree(), pageCount: nextPage)
+        if let plan, plan != result { throw BoltError("the file became \(result) instead of \(plan)") }
+        if pendingPages.count > 0 { try sink(pendingPages.bytes) }
+        return result
     }
 
     private func writeMeta(page: UInt64, _ plan: BoltPlan) {
-        gathered.header(page: page, flags: BoltFormat.metaFlag, count: 0, overflow: 0)
-        let start = gathered.count
-        gathered.put(BoltFormat.magic)
-        gathered.put(BoltFormat.version)
-        gathered.put(UInt32(BoltFormat.pageBytes))
-        gathered.put(UInt32(0))
-        gathered.put(plan.root)
-        gathered.put(UInt64(0))
-        gathered.put(BoltFormat.noFreelist)
-        gathered.put(plan.end)
-        gathered.put(page)
-        gathered.put(BoltFormat.checksum(gathered.bytes[start...]))
+        pendingPages.header(page: page, flags: BoltFormat.metaFlag, count: 0, overflow: 0)
+        let start = pendingPages.count
+        pendingPages.put(BoltFormat.magic)
+        pendingPages.put(BoltFormat.version)
+        pendingPages.put(UInt32(BoltFormat.pageBytes))
+        pendingPages.put(UInt32(0))  // Flags.
+        pendingPages.put(plan.root)
+        pendingPages.put(UInt64(0))  // The root bucket's sequence number.
+        pendingPages.put(BoltFormat.noFreelist)
+        pendingPages.put(plan.pageCount)
+        pendingPages.put(page)  // The transaction ID, which makes page 1 the newer one.
+        pendingPages.put(BoltFormat.checksum(pendingPages.bytes[start...]))
     }
 }
 
 // MARK: Pages
 
 extension BoltWriter {
-    private func append(_ flags: UInt32, _ key: [UInt8], _ value: [UInt8]) throws {
-        try make(room: key.count, value.count, flags: flags)
+    private func append(flags: UInt32, _ key: [UInt8], _ value: [UInt8]) throws {
+        try reserve(keyBytes: key.count, valueBytes: value.count, flags: flags)
         guard !isCounting else { return }
         contents.append(key)
         contents.append(value)
@@ -132,20 +137,20 @@ extension BoltWriter {
 
     /// Makes room for a record in the present leaf, or in the next one.
     @inline(__always)
-    private func make(room keyBytes: Int, _ valueBytes: Int, flags: UInt32) throws {
+    private func reserve(keyBytes: Int, valueBytes: Int, flags: UInt32) throws {
         let bytes = BoltFormat.elementBytes + keyBytes + valueBytes
-        guard bytes < 1 << 30 else { throw BoltError("a record of \(bytes) bytes") }
-        if elementsCount > 0, elementsBytes + bytes > BoltFormat.pageBytes { try flushLeaf() }
-        elementsBytes += bytes
-        if elementsCount == 0 { firstKeyBytes = keyBytes }
-        elementsCount += 1
+        guard bytes < Self.recordBytesLimit else { throw BoltError("a record of \(bytes) bytes is too large") }
+        if elementCount > 0, leafBytes + bytes > BoltFormat.pageBytes { try flushLeaf() }
+        leafBytes += bytes
+        if elementCount == 0 { firstKeyBytes = keyBytes }
+        elementCount += 1
         guard !isCounting else { return }
         elements.append(Element(flags: flags, keyBytes: UInt32(keyBytes), valueBytes: UInt32(valueBytes)))
     }
 
     private func flushLeaf() throws {
-        guard elementsCount > 0 else { return }
-        let page = try allocate(elementsBytes) { page, overflow, out in
+        guard elementCount > 0 else { return }
+        let page = try allocate(leafBytes) { page, overflow, out in
             out.header(page: page, flags: BoltFormat.leafFlag, count: elements.count, overflow: overflow)
             var position = UInt32(clamping: elements.count * BoltFormat.elementBytes)
             for element in elements {
@@ -161,16 +166,16 @@ extension BoltWriter {
         let key = isCounting ? [] : Array(contents.bytes[..<firstKeyBytes])
         children.append(Child(key: key, keyBytes: firstKeyBytes, page: page))
         elements.removeAll(keepingCapacity: true)
-        elementsCount = 0
+        elementCount = 0
         contents.removeAll()
-        elementsBytes = BoltFormat.pageHeaderBytes
+        leafBytes = BoltFormat.pageHeaderBytes
     }
 
     /// Writes levels of branch pages above the leaves until one page is left, and returns that root.
     private func finishTree() throws -> UInt64 {
-        if elementsCount > 0 { try flushLeaf() }
+        if elementCount > 0 { try flushLeaf() }
         if children.isEmpty { try writeEmptyLeaf() }
-        while children.count > 1 { children = try branches(children) }
+        while children.count > 1 { children = try writeBranchLevel(children) }
         guard let root = children.first?.page else { throw BoltError("an empty tree") }
         children = []
         return root
@@ -183,28 +188,28 @@ extension BoltWriter {
         children.append(Child(key: [], keyBytes: 0, page: page))
     }
 
-    private func branches(_ below: [Child]) throws -> [Child] {
+    /// Writes one level of branch pages above `below`, and returns these pages.
+    private func writeBranchLevel(_ below: [Child]) throws -> [Child] {
         var above: [Child] = []
         var start = 0
         while start < below.count {
             var end = start
             var bytes = BoltFormat.pageHeaderBytes
-            while end < below.count,
-                end - start < 2
-                    || bytes + BoltFormat.elementBytes + below[end].keyBytes
-                        <= BoltFormat.pageBytes
-            {
-                bytes += BoltFormat.elementBytes + below[end].keyBytes
+            while end < below.count {
+                let childBytes = BoltFormat.elementBytes + below[end].keyBytes
+                // A branch takes two children even if they overflow the page, so that each level is smaller.
+                guard end - start < 2 || bytes + childBytes <= BoltFormat.pageBytes else { break }
+                bytes += childBytes
                 end += 1
             }
-            let page = try branch(below[start..<end], bytes)
+            let page = try writeBranch(below[start..<end], bytes)
             above.append(Child(key: below[start].key, keyBytes: below[start].keyBytes, page: page))
             start = end
         }
         return above
     }
 
-    private func branch(_ below: ArraySlice<Child>, _ bytes: Int) throws -> UInt64 {
+    private func writeBranch(_ below: ArraySlice<Child>, _ bytes: Int) throws -> UInt64 {
         try allocate(bytes) { page, overflow, out in
             out.header(page: page, flags: BoltFormat.branchFlag, count: below.count, overflow: overflow)
             var position = below.count * BoltFormat.elementBytes
@@ -225,12 +230,12 @@ extension BoltWriter {
         let count = max(1, (bytes + BoltFormat.pageBytes - 1) / BoltFormat.pageBytes)
         nextPage += UInt64(count)
         guard !isCounting else { return page }
-        let end = gathered.count + count * BoltFormat.pageBytes
-        body(page, count - 1, gathered)
-        gathered.pad(to: end)
-        if gathered.count >= Self.pieceBytes {
-            try sink(gathered.bytes)
-            gathered.removeAll()
+        let end = pendingPages.count + count * BoltFormat.pageBytes
+        body(page, count - 1, pendingPages)
+        pendingPages.pad(to: end)
+        if pendingPages.count >= Self.pieceBytes {
+            try sink(pendingPages.bytes)
+            pendingPages.removeAll()
         }
         return page
     }

@@ -1,7 +1,7 @@
 // Reusable buffers for building bbolt pages and records. Millions of records pass through them, so bounds are checked
 // per write, not per byte.
 
-/// Bytes to append to, in memory that is reused for the next page.
+/// A growing byte buffer whose memory is reused for the next page.
 final class PageBuffer {
     private var memory: UnsafeMutableRawBufferPointer
     private(set) var count = 0
@@ -18,6 +18,7 @@ final class PageBuffer {
     /// Empties the buffer but keeps its memory.
     func removeAll() { count = 0 }
 
+    /// Appends an integer in little-endian order.
     @inline(__always)
     func put<Number: FixedWidthInteger>(_ value: Number) {
         grow(by: MemoryLayout<Number>.size)
@@ -33,6 +34,7 @@ final class PageBuffer {
 
     func append(_ other: [UInt8]) { other.withUnsafeBytes { append($0) } }
 
+    /// Appends zeros until the buffer has `end` bytes.
     func pad(to end: Int) {
         guard end > count else { return }
         grow(by: end - count)
@@ -40,6 +42,7 @@ final class PageBuffer {
         count = end
     }
 
+    /// Appends a page header. `overflow` is the number of further pages that the content occupies.
     func header(page: UInt64, flags: UInt16, count: Int, overflow: Int) {
         put(page)
         put(flags)
@@ -68,19 +71,21 @@ final class PageBuffer {
     }
 }
 
-/// One record's bytes, in memory of the size that was counted before. Writes beyond it are dropped.
+/// Writes one record into memory of its precomputed size. Writes beyond that size are dropped.
 struct RecordWriter {
-    private let place: UnsafeMutableRawBufferPointer
+    private let destination: UnsafeMutableRawBufferPointer
     private var position = 0
     private var isOverrun = false
 
-    init(_ place: UnsafeMutableRawBufferPointer) { self.place = place }
+    init(_ destination: UnsafeMutableRawBufferPointer) { self.destination = destination }
 
-    var isExact: Bool { !isOverrun && position == place.count }
+    /// Whether exactly the expected number of bytes was written.
+    var isExact: Bool { !isOverrun && position == destination.count }
 
+    /// Returns whether `bytes` more fit, and records an overrun if not.
     @inline(__always)
-    private mutating func has(room bytes: Int) -> Bool {
-        guard place.count - position >= bytes else {
+    private mutating func checkRoom(for bytes: Int) -> Bool {
+        guard destination.count - position >= bytes else {
             isOverrun = true
             return false
         }
@@ -89,25 +94,26 @@ struct RecordWriter {
 
     @inline(__always)
     mutating func put(_ byte: UInt8) {
-        guard has(room: 1) else { return }
-        place[position] = byte
+        guard checkRoom(for: 1) else { return }
+        destination[position] = byte
         position += 1
     }
 
     @inline(__always)
     mutating func put(bigEndian value: UInt64) {
-        guard has(room: 8) else { return }
-        place.storeBytes(of: value.bigEndian, toByteOffset: position, as: UInt64.self)
+        guard checkRoom(for: 8) else { return }
+        destination.storeBytes(of: value.bigEndian, toByteOffset: position, as: UInt64.self)
         position += 8
     }
 
     @inline(__always)
     mutating func put(_ bytes: UnsafeRawBufferPointer) {
-        guard has(room: bytes.count) else { return }
-        UnsafeMutableRawBufferPointer(rebasing: place[position...]).copyMemory(from: bytes)
+        guard checkRoom(for: bytes.count) else { return }
+        UnsafeMutableRawBufferPointer(rebasing: destination[position...]).copyMemory(from: bytes)
         position += bytes.count
     }
 
+    /// Writes seven bits per byte, lowest first. The top bit marks that another byte follows.
     @inline(__always)
     private mutating func put(varint value: UInt64) {
         var rest = value
@@ -122,7 +128,7 @@ struct RecordWriter {
 // MARK: Protobuf
 
 extension RecordWriter {
-    /// A field with a number below 16; as in proto3, a value of 0 is left out.
+    /// Writes an integer field, unless it is 0. The field number must be below 16, so that the tag fits one byte.
     @inline(__always)
     mutating func field(_ number: UInt8, _ value: Int64) {
         guard value != 0 else { return }
@@ -130,25 +136,30 @@ extension RecordWriter {
         put(varint: UInt64(bitPattern: value))
     }
 
-    /// A field with a number below 16; empty bytes are left out.
+    /// Writes a bytes field, unless it is empty. The field number must be below 16.
     @inline(__always)
     mutating func field(_ number: UInt8, _ bytes: UnsafeRawBufferPointer) {
         guard !bytes.isEmpty else { return }
-        put(number << 3 | 2)
+        let lengthDelimited: UInt8 = 2
+        put((number << 3) | lengthDelimited)
         put(varint: UInt64(bytes.count))
         put(bytes)
     }
 
-    /// The size of a number as a field.
+    /// The encoded size of an integer field, including its tag.
     @inline(__always)
-    static func bytes(_ value: Int64) -> Int { value == 0 ? 0 : 1 + length(UInt64(bitPattern: value)) }
+    static func fieldSize(_ value: Int64) -> Int { value == 0 ? 0 : 1 + varintSize(UInt64(bitPattern: value)) }
 
-    /// The size of bytes as a field.
+    /// The encoded size of a bytes field, including its tag and length.
     @inline(__always)
-    static func bytes(_ value: UnsafeRawBufferPointer) -> Int {
-        value.isEmpty ? 0 : 1 + length(UInt64(value.count)) + value.count
+    static func fieldSize(_ value: UnsafeRawBufferPointer) -> Int {
+        value.isEmpty ? 0 : 1 + varintSize(UInt64(value.count)) + value.count
     }
 
+    /// The encoded size of a varint: one byte per seven significant bits, rounded up.
     @inline(__always)
-    private static func length(_ varint: UInt64) -> Int { max(1, (70 - varint.leadingZeroBitCount) / 7) }
+    private static func varintSize(_ varint: UInt64) -> Int {
+        let significantBits = UInt64.bitWidth - varint.leadingZeroBitCount
+        return max(1, (significantBits + 6) / 7)
+    }
 }

@@ -13,7 +13,7 @@ package struct SnapshotContents: Sendable {
     package var revision = Revision(1)
     /// History before this is not in the file.
     package var compactRevision = Revision.zero
-    /// The revision of the keys.
+    /// The revision at which `records` were read.
     package var target = Revision(1)
     package var records = OrderedTree()
     package var leases: [Lease] = []
@@ -27,6 +27,7 @@ package struct SnapshotContents: Sendable {
     package var digest: [UInt8] = []
     /// The number of key versions and deletions in the file.
     package var versionCount = 0
+    /// The size of the database, without the digest.
     package var bytes = 0
 }
 
@@ -40,6 +41,7 @@ package enum SnapshotTarget: Sendable {
 
 extension SnapshotContents {
     private static let digestBytes = 32
+    /// A database's size is a multiple of this, so the remainder of a file's size shows whether a digest follows.
     private static let alignment = 512
 
     /// Reads a snapshot file. With `isChecked`, it must end with its digest.
@@ -92,22 +94,22 @@ extension SnapshotContents {
 
     private static func read(_ descriptor: Int32, _ offset: Int, _ count: Int) throws -> [UInt8] {
         var buffer = [UInt8](repeating: 0, count: count)
-        let got = pread(descriptor, &buffer, count, off_t(offset))
-        guard got > 0 else { throw BoltError("the file cannot be read: \(String(cString: strerror(errno)))") }
-        return Array(buffer[..<got])
+        let bytesRead = pread(descriptor, &buffer, count, off_t(offset))
+        guard bytesRead > 0 else { throw BoltError("the file cannot be read: \(String(cString: strerror(errno)))") }
+        return Array(buffer[..<bytesRead])
     }
 
     private mutating func readMeta(_ file: BoltReader) throws {
         try file.forEach("meta") { key, value in
             if ["finishedCompactRev", "scheduledCompactRev"].contains(where: { key.elementsEqual($0.utf8) }) {
-                guard let at = SnapshotKey(value), at.main >= 0 else { throw BoltError("a compaction is malformed") }
-                compactRevision = max(compactRevision, Revision(at.main))
+                guard let position = SnapshotKey(value), position.main >= 0 else { throw BoltError("a compaction is malformed") }
+                compactRevision = max(compactRevision, Revision(position.main))
             }
             return true
         }
         revision = max(revision, compactRevision)
-        try file.forEach(SnapshotKey.ownBucket) { key, value in
-            if key.elementsEqual("revision".utf8), let number = unsigned(value), number < UInt64(Int64.max) / 2 {
+        try file.forEach(SnapshotKey.ternBucket) { key, value in
+            if key.elementsEqual("revision".utf8), let number = decodeBigEndian(value), number < UInt64(Int64.max) / 2 {
                 revision = max(revision, Revision(Int64(number)))
             }
             return true
@@ -116,7 +118,7 @@ extension SnapshotContents {
 
     private mutating func readTimes(_ file: BoltReader) throws {
         try file.forEach(SnapshotKey.timesBucket) { key, value in
-            guard let revision = unsigned(key), let time = unsigned(value), revision <= UInt64(Int64.max) else {
+            guard let revision = decodeBigEndian(key), let time = decodeBigEndian(value), revision <= UInt64(Int64.max) else {
                 throw BoltError("a time is malformed")
             }
             times.append(
@@ -125,6 +127,7 @@ extension SnapshotContents {
         }
     }
 
+    /// The last revision to read. `Int64.max` stands for the end of the file, which is not known yet.
     private func findTarget(_ requested: SnapshotTarget) throws -> Revision {
         switch requested {
         case .latest: return Revision(Int64.max)
@@ -140,21 +143,23 @@ extension SnapshotContents {
         }
     }
 
+    /// Replays all changes up to `target`. The bucket `key` has them in the order of their revisions.
     private mutating func readKeys(_ file: BoltReader) throws {
         let hasKeys = try file.forEach("key") { key, value in
-            guard let at = SnapshotKey(key), at.main > 0, at.main < Int64.max / 2 else {
+            guard let position = SnapshotKey(key), position.main > 0, position.main < Int64.max / 2 else {
                 throw BoltError("a revision is malformed")
             }
             versionCount += 1
-            revision = max(revision, Revision(at.main))
-            guard Revision(at.main) <= target else { return true }
+            revision = max(revision, Revision(position.main))
+            guard Revision(position.main) <= target else { return true }
             let record = try SnapshotContents.record(value)
-            if at.isTombstone { records.remove(record.key) } else { records.put(record) }
+            if position.isTombstone { records.remove(record.key) } else { records.put(record) }
             return true
         }
         guard hasKeys else { throw BoltError("the file has no keys: it is not a snapshot") }
     }
 
+    /// Decodes etcd's `KeyValue` message.
     private static func record(_ bytes: [UInt8]) throws -> KeyValue {
         var reader = ProtobufReader(bytes)
         var record = KeyValue(
@@ -178,14 +183,15 @@ extension SnapshotContents {
     private mutating func readLeases(_ file: BoltReader) throws {
         try file.forEach("lease") { _, value in
             var reader = ProtobufReader(value)
-            var (id, seconds) = (Int64(0), Int64(0))
+            var id: Int64 = 0
+            var seconds: Int64 = 0
             while try reader.next() {
                 if reader.field == 1 { id = try reader.int64() }
                 if reader.field == 2 { seconds = try reader.int64() }
             }
-            let life = min(max(seconds, 1), StateMachine.ttlMillisecondsMax / 1000) * 1000
+            let ttlMilliseconds = min(max(seconds, 1), StateMachine.ttlMillisecondsMax / 1000) * 1000
             if id != 0, leases.count < LeaseTable.leasesMax {
-                leases.append(Lease(id: LeaseID(rawValue: id), ttlMilliseconds: life, deadline: life))
+                leases.append(Lease(id: LeaseID(rawValue: id), ttlMilliseconds: ttlMilliseconds, deadline: ttlMilliseconds))
             }
             return true
         }
@@ -196,18 +202,18 @@ extension SnapshotContents {
     /// Returns the initial data of a new cluster, with the revision raised by `bump` so that no old watcher has seen
     /// it. Keys whose lease is missing from the file are detached from it.
     package func begin(after bump: Int64) -> NewStore {
-        let known = Set(leases.map(\.id))
-        var kept = records
+        let leaseIDs = Set(leases.map(\.id))
+        var restored = records
         records.forEach(.all) { record in
-            if record.lease != .none, !known.contains(record.lease) {
-                var free = record
-                free.lease = .none
-                kept.put(free)
+            if record.lease != .none, !leaseIDs.contains(record.lease) {
+                var detached = record
+                detached.lease = .none
+                restored.put(detached)
             }
             return true
         }
         return NewStore(
-            records: kept, leases: leases, revision: Revision(revision.rawValue + max(0, bump)),
+            records: restored, leases: leases, revision: Revision(revision.rawValue + max(0, bump)),
             auth: auth.isEmpty ? nil : auth.record(version: 1))
     }
 }

@@ -10,7 +10,7 @@ import Protobuf
 import Raft
 
 /// The client that asked for the snapshot is gone.
-struct SnapshotUnwanted: Error {}
+struct SnapshotCancelled: Error {}
 
 /// Writes one export.
 package struct SnapshotWriter {
@@ -19,7 +19,7 @@ package struct SnapshotWriter {
     /// The oldest revision in the file. The file has the keys as of this revision, and every later change.
     private var base: Revision
     /// The records at `base`, in the order of their revisions.
-    private var kept: [KeyValue] = []
+    private var baseRecords: [KeyValue] = []
     private var times: [RevisionTime] = []
     private let isWanted: () -> Bool
 
@@ -34,7 +34,7 @@ package struct SnapshotWriter {
     /// Computes the size of the file; to be called before it is written.
     package mutating func plan() throws -> BoltPlan {
         try findBase()
-        kept = try keptRecords()
+        baseRecords = try recordsAtBase()
         times = try export.times(after: base)
         return try compose(BoltWriter())
     }
@@ -44,7 +44,7 @@ package struct SnapshotWriter {
         _ = try compose(BoltWriter(plan, to: sink))
     }
 
-    /// Returns the size of the file. The caller keeps the descriptor.
+    /// Writes the file without a digest, and returns its size. The descriptor stays open.
     package func write(to descriptor: Int32) throws -> Int {
         var writer = self
         let plan = try writer.plan()
@@ -56,22 +56,23 @@ package struct SnapshotWriter {
         return plan.bytes
     }
 
+    /// Adds all buckets to the file. It runs twice, to count and to write, and must give the same content both times.
     private func compose(_ file: BoltWriter) throws -> BoltPlan {
         try file.bucket("alarm")
         try AuthTable(export.snapshot.view.auth).write(to: file)
         for name in ["cluster", "members_removed"] { try file.bucket(name) }
         try file.bucket("key") { file in
-            try writeKept(to: file)
-            try forEachChange { revision, place, event in
-                try SnapshotWriter.write(event, SnapshotKey(main: revision.rawValue, sub: Int64(place)), to: file)
+            try writeBaseRecords(to: file)
+            try forEachChange { revision, index, event in
+                try SnapshotWriter.write(event, SnapshotKey(main: revision.rawValue, sub: Int64(index)), to: file)
             }
         }
         try file.bucket("lease") { file in
-            for lease in export.leases { try file.add(bigEndian(UInt64(bitPattern: lease.id.rawValue)), value(lease)) }
+            for lease in export.leases { try file.add(bigEndian(UInt64(bitPattern: lease.id.rawValue)), encode(lease)) }
         }
         try file.bucket("members") { file in
-            let named = export.members.map { (Array(String($0.id.rawValue, radix: 16).utf8), $0) }
-            for (id, member) in named.sorted(by: { $0.0.lexicographicallyPrecedes($1.0) }) {
+            let entries = export.members.map { (key: Array(String($0.id.rawValue, radix: 16).utf8), member: $0) }
+            for (id, member) in entries.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
                 try file.add(id, Array(json(member).utf8))
             }
         }
@@ -85,12 +86,12 @@ package struct SnapshotWriter {
         var digest = SHA256()
         var offset = 0
         while offset < bytes {
-            guard isWanted() else { throw SnapshotUnwanted() }
+            guard isWanted() else { throw SnapshotCancelled() }
             var piece = [UInt8](repeating: 0, count: min(1 << 20, bytes - offset))
-            let got = pread(descriptor, &piece, piece.count, off_t(offset))
-            guard got > 0 else { throw BoltError("the snapshot cannot be read back: errno \(errno)") }
-            digest.update(data: piece[..<got])
-            offset += got
+            let bytesRead = pread(descriptor, &piece, piece.count, off_t(offset))
+            guard bytesRead > 0 else { throw BoltError("the snapshot cannot be read back: errno \(errno)") }
+            digest.update(data: piece[..<bytesRead])
+            offset += bytesRead
         }
         try DescriptorBytes.write(Array(digest.finalize()), to: descriptor, at: bytes)
     }
@@ -106,48 +107,50 @@ package struct SnapshotWriter {
 
     /// `body` gets each change with its revision and its position within that.
     private func forEachChange(_ body: (Revision, Int, EventView) throws -> Void) throws {
+        // Changes up to this revision are only on disk; later ones are in memory.
         let floor = export.snapshot.windowFloor
-        var next = base
-        while next < floor {
-            let items = try export.history(after: next, through: floor)
-            guard let first = items.first, first.revision == next.next, let last = items.last,
-                last.revision.rawValue - next.rawValue == Int64(items.count)
-            else { throw BoltError("revision \(next.next) is compacted, or not written yet") }
-            guard isWanted() else { throw SnapshotUnwanted() }
+        var lastRead = base
+        while lastRead < floor {
+            let items = try export.history(after: lastRead, through: floor)
+            guard let first = items.first, first.revision == lastRead.next, let last = items.last,
+                last.revision.rawValue - lastRead.rawValue == Int64(items.count)
+            else { throw BoltError("revision \(lastRead.next) is compacted, or not written yet") }
+            guard isWanted() else { throw SnapshotCancelled() }
             for item in items { try item.forEach { try body(item.revision, $0, $1) } }
-            next = last.revision
+            lastRead = last.revision
         }
-        guard isWanted() else { throw SnapshotUnwanted() }
-        guard let recent = export.snapshot.recent(after: next) else { throw BoltError("a gap after revision \(next)") }
+        guard isWanted() else { throw SnapshotCancelled() }
+        guard let recent = export.snapshot.recent(after: lastRead) else { throw BoltError("a gap after revision \(lastRead)") }
         for item in recent { try item.forEach { try body(item.revision, $0, $1) } }
     }
 
     /// The records at `base`, in the order of their revisions.
-    private func keptRecords() throws -> [KeyValue] {
+    private func recordsAtBase() throws -> [KeyValue] {
         // The first revision has no changes.
         guard base > Revision(1) else { return [] }
-        var kept: [KeyValue] = []
+        var baseRecords: [KeyValue] = []
         export.snapshot.view.forEach(.all) { record in
-            if record.modRevision <= base { kept.append(record) }
+            if record.modRevision <= base { baseRecords.append(record) }
             return true
         }
         try forEachChange { _, _, event in
-            if let previous = event.previous, previous.modRevision <= base { kept.append(previous.record) }
+            if let previous = event.previous, previous.modRevision <= base { baseRecords.append(previous.record) }
         }
-        return kept.sorted { ($0.modRevision, $0.key) < ($1.modRevision, $1.key) }
+        return baseRecords.sorted { ($0.modRevision, $0.key) < ($1.modRevision, $1.key) }
     }
 }
 
 // MARK: Records
 
 extension SnapshotWriter {
-    private static let recordsPerQuestion = 4096
+    /// The number of records between two calls of `isWanted`.
+    private static let recordsPerCancellationCheck = 4096
 
-    private func writeKept(to file: BoltWriter) throws {
+    private func writeBaseRecords(to file: BoltWriter) throws {
         var sub: Int64 = 0
         var last = Revision.zero
-        for (place, record) in kept.enumerated() {
-            guard place % Self.recordsPerQuestion > 0 || isWanted() else { throw SnapshotUnwanted() }
+        for (index, record) in baseRecords.enumerated() {
+            if index % Self.recordsPerCancellationCheck == 0, !isWanted() { throw SnapshotCancelled() }
             sub = record.modRevision == last ? sub + 1 : 0
             last = record.modRevision
             let key = SnapshotKey(main: last.rawValue, sub: sub)
@@ -161,7 +164,7 @@ extension SnapshotWriter {
         var key = key
         key.isTombstone = true
         let name = event.current.key
-        try file.add(keyBytes: SnapshotKey.count + 1, valueBytes: RecordWriter.bytes(name)) { out in
+        try file.add(keyBytes: SnapshotKey.size + 1, valueBytes: RecordWriter.fieldSize(name)) { out in
             key.write(&out)
             out.field(1, name)
         }
@@ -169,7 +172,7 @@ extension SnapshotWriter {
 
     @inline(__always)
     private static func write(_ record: RecordView, _ key: SnapshotKey, to file: BoltWriter) throws {
-        try file.add(keyBytes: SnapshotKey.count, valueBytes: bytes(record)) { out in
+        try file.add(keyBytes: SnapshotKey.size, valueBytes: encodedSize(record)) { out in
             key.write(&out)
             out.field(1, record.key)
             out.field(2, record.createRevision.rawValue)
@@ -182,13 +185,13 @@ extension SnapshotWriter {
 
     /// The size of a record's fields.
     @inline(__always)
-    private static func bytes(_ record: RecordView) -> Int {
-        RecordWriter.bytes(record.key) + RecordWriter.bytes(record.createRevision.rawValue)
-            + RecordWriter.bytes(record.modRevision.rawValue) + RecordWriter.bytes(record.version)
-            + RecordWriter.bytes(record.value) + RecordWriter.bytes(record.lease.rawValue)
+    private static func encodedSize(_ record: RecordView) -> Int {
+        RecordWriter.fieldSize(record.key) + RecordWriter.fieldSize(record.createRevision.rawValue)
+            + RecordWriter.fieldSize(record.modRevision.rawValue) + RecordWriter.fieldSize(record.version)
+            + RecordWriter.fieldSize(record.value) + RecordWriter.fieldSize(record.lease.rawValue)
     }
 
-    private func value(_ lease: Lease) -> [UInt8] {
+    private func encode(_ lease: Lease) -> [UInt8] {
         var writer = ProtobufWriter()
         writer.int64(1, lease.id.rawValue)
         writer.int64(2, max(1, lease.ttlMilliseconds / 1000))
@@ -207,6 +210,7 @@ extension SnapshotWriter {
         return "{\(fields.joined(separator: ","))}"
     }
 
+    /// A JSON string. Control characters become spaces.
     private func quoted(_ text: String) -> String {
         let escaped = text.unicodeScalars.map { scalar in
             switch scalar {
@@ -228,7 +232,7 @@ extension SnapshotWriter {
             }
             try file.add(Array("term".utf8), bigEndian(export.applied.term.rawValue))
         }
-        try file.bucket(SnapshotKey.ownBucket) { file in
+        try file.bucket(SnapshotKey.ternBucket) { file in
             try file.add(Array("cluster".utf8), bigEndian(export.cluster))
             try file.add(Array("revision".utf8), bigEndian(UInt64(revision.rawValue)))
         }
@@ -245,9 +249,9 @@ extension SnapshotWriter {
 /// deletions.
 struct SnapshotKey {
     /// The length of a key; keys of deletions have one more byte.
-    static let count = 17
-    /// Buckets that etcd ignores.
-    static let ownBucket = "tern"
+    static let size = 17
+    /// Tern's own buckets, which etcd ignores.
+    static let ternBucket = "tern"
     static let timesBucket = "tern_times"
     var main: Int64
     var sub: Int64
@@ -271,14 +275,15 @@ struct SnapshotKey {
         if isTombstone { out.put(UInt8(ascii: "t")) }
     }
 
-    /// Decodes a key; nil if it is malformed.
+    /// Decodes a key: 8 bytes `main`, `_`, 8 bytes `sub`, and `t` for a deletion. Returns nil if it is malformed.
     init?(_ bytes: [UInt8]) {
-        guard bytes.count == 17 || (bytes.count == 18 && bytes[17] == UInt8(ascii: "t")), bytes[8] == UInt8(ascii: "_"),
-            let main = unsigned(bytes[0..<8]), let sub = unsigned(bytes[9..<17])
+        let hasTombstoneMark = bytes.count == Self.size + 1 && bytes[Self.size] == UInt8(ascii: "t")
+        guard bytes.count == Self.size || hasTombstoneMark, bytes[8] == UInt8(ascii: "_"),
+            let main = decodeBigEndian(bytes[0..<8]), let sub = decodeBigEndian(bytes[9..<17])
         else { return nil }
         self.main = Int64(bitPattern: main)
         self.sub = Int64(bitPattern: sub)
-        isTombstone = bytes.count == 18
+        isTombstone = hasTombstoneMark
     }
 }
 
@@ -305,12 +310,12 @@ enum DescriptorBytes {
         var buffer = [UInt8](repeating: 0, count: count)
         var done = 0
         while done < count {
-            let got = buffer[done...].withUnsafeMutableBytes {
+            let bytesRead = buffer[done...].withUnsafeMutableBytes {
                 pread(descriptor, $0.baseAddress, $0.count, off_t(offset + done))
             }
-            if got < 0, errno == EINTR { continue }
-            guard got > 0 else { throw BoltError("the snapshot cannot be read back: \(errno)") }
-            done += got
+            if bytesRead < 0, errno == EINTR { continue }
+            guard bytesRead > 0 else { throw BoltError("the snapshot cannot be read back: \(errno)") }
+            done += bytesRead
         }
         return buffer
     }
@@ -319,7 +324,7 @@ enum DescriptorBytes {
 func bigEndian(_ value: UInt64) -> [UInt8] { withUnsafeBytes(of: value.bigEndian) { Array($0) } }
 
 /// Decodes eight big-endian bytes; nil for any other length.
-func unsigned(_ bytes: some Collection<UInt8>) -> UInt64? {
+func decodeBigEndian(_ bytes: some Collection<UInt8>) -> UInt64? {
     guard bytes.count == 8 else { return nil }
     return bytes.reduce(0) { $0 << 8 | UInt64($1) }
 }

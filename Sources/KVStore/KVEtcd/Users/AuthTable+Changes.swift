@@ -25,7 +25,7 @@ extension AuthTable {
     }
 
     package mutating func deleteUser(_ name: Key) throws(AuthRefusal) {
-        guard !isEnabled || name != Self.root else { throw .invalidManagement }
+        if isEnabled, name == Self.root { throw .invalidManagement }
         guard users.removeValue(forKey: name) != nil else { throw .userNotFound }
         revision &+= 1
     }
@@ -47,7 +47,7 @@ extension AuthTable {
     }
 
     package mutating func revokeRole(_ role: Key, from name: Key) throws(AuthRefusal) {
-        guard !isEnabled || name != Self.root || role != Self.root else { throw .invalidManagement }
+        if isEnabled, name == Self.root, role == Self.root { throw .invalidManagement }
         guard let user = users[name] else { throw .userNotFound }
         guard user.roles.contains(role) else { throw .roleNotGranted }
         users[name]?.roles = user.roles.filter { $0 != role }
@@ -63,7 +63,7 @@ extension AuthTable {
 
     /// Deletes a role and revokes it from all users.
     package mutating func deleteRole(_ role: Key) throws(AuthRefusal) {
-        guard !isEnabled || role != Self.root else { throw .invalidManagement }
+        if isEnabled, role == Self.root { throw .invalidManagement }
         guard roles.removeValue(forKey: role) != nil else { throw .roleNotFound }
         for (name, user) in users where user.roles.contains(role) {
             users[name]?.roles = user.roles.filter { $0 != role }
@@ -76,7 +76,8 @@ extension AuthTable {
         guard !permission.key.isEmpty, permission.range.contains(Key(permission.key)) else { throw .invalidManagement }
         guard var granted = roles[role] else { throw .roleNotFound }
         granted.removeAll { $0.key == permission.key && $0.end == permission.end }
-        granted.insert(permission, at: granted.firstIndex { Key(permission.key) < Key($0.key) } ?? granted.count)
+        let sortedIndex = granted.firstIndex { Key(permission.key) < Key($0.key) } ?? granted.count
+        granted.insert(permission, at: sortedIndex)
         roles[role] = granted
         revision &+= 1
     }

@@ -22,6 +22,7 @@ extension AuthTable {
         }
     }
 
+    /// Encodes the table for replication. `version` numbers the replicated records, and is not etcd's `revision`.
     package func record(version: UInt64) -> AuthRecord {
         var writer = ProtobufWriter()
         writer.uint64(1, revision)
@@ -31,7 +32,7 @@ extension AuthTable {
         return AuthRecord(version: version, isEnforced: isEnabled, bytes: writer.bytes)
     }
 
-    /// Sorted by name.
+    /// Each user as `authpb.User`, sorted by name.
     var encodedUsers: [(name: Key, bytes: [UInt8])] {
         users.sorted { $0.key < $1.key }.map { name, user in
             var writer = ProtobufWriter()
@@ -43,7 +44,7 @@ extension AuthTable {
         }
     }
 
-    /// Sorted by name.
+    /// Each role as `authpb.Role`, sorted by name.
     var encodedRoles: [(name: Key, bytes: [UInt8])] {
         roles.sorted { $0.key < $1.key }.map { name, permissions in
             var writer = ProtobufWriter()
@@ -53,6 +54,7 @@ extension AuthTable {
         }
     }
 
+    /// Decodes an `authpb.User` and adds it to the table.
     mutating func readUser(_ message: ProtobufReader) throws(ProtobufError) {
         var reader = message
         var name = Key([])
@@ -72,6 +74,7 @@ extension AuthTable {
         users[name] = user
     }
 
+    /// Decodes an `authpb.Role` and adds it to the table.
     mutating func readRole(_ message: ProtobufReader) throws(ProtobufError) {
         var reader = message
         var name = Key([])

@@ -43,7 +43,7 @@ package struct AuthUser: Hashable, Sendable {
 }
 
 /// The rights that a request needs. Without any, it needs only a known user.
-package struct AuthNeed: Sendable {
+package struct AuthRequirement: Sendable {
     package var isRoot = false
     package var reads: [KeyRange] = []
     package var writes: [KeyRange] = []
@@ -51,7 +51,7 @@ package struct AuthNeed: Sendable {
     var readLeases: Set<LeaseID> = []
     var writtenLeases: Set<LeaseID> = []
 
-    package static let root = AuthNeed(isRoot: true)
+    package static let root = AuthRequirement(isRoot: true)
 
     package init(isRoot: Bool = false, reads: [KeyRange] = [], writes: [KeyRange] = []) {
         self.isRoot = isRoot
@@ -99,24 +99,25 @@ package struct AuthTable: Hashable, Sendable {
     package func isRoot(_ name: Key) -> Bool { users[name]?.roles.contains(Self.root) == true }
 
     /// Whether the user exists and has the rights.
-    package func permits(_ name: Key, _ need: AuthNeed) -> Bool {
+    package func permits(_ name: Key, _ requirement: AuthRequirement) -> Bool {
         guard let user = users[name] else { return false }
         if user.roles.contains(Self.root) { return true }
-        guard !need.isRoot else { return false }
+        guard !requirement.isRoot else { return false }
         let granted = user.roles.flatMap { roles[$0] ?? [] }
-        return Self.covers(granted, except: .write, need.reads) && Self.covers(granted, except: .read, need.writes)
+        return Self.covers(granted, except: .write, requirement.reads) && Self.covers(granted, except: .read, requirement.writes)
     }
 
-    /// Whether each wanted range lies within the union of the granted ones.
+    /// Whether each wanted range lies within the union of the granted ones. Permissions of kind `except` do not count.
     private static func covers(_ granted: [AuthPermission], except: AuthPermission.Kind, _ wanted: [KeyRange]) -> Bool {
         guard !wanted.isEmpty else { return true }
         let ranges = granted.filter { $0.kind != except }.map(\.range).sorted { $0.lower < $1.lower }
         return wanted.allSatisfy { range in
-            var next = range.lower
-            for one in ranges where one.contains(next) {
-                guard let end = one.upper else { return true }
+            // Advances through adjacent or overlapping ranges until the wanted one is covered, or a gap appears.
+            var firstUncovered = range.lower
+            for grantedRange in ranges where grantedRange.contains(firstUncovered) {
+                guard let end = grantedRange.upper else { return true }
                 if let upper = range.upper, upper <= end { return true }
-                next = end
+                firstUncovered = end
             }
             return false
         }

@@ -1,6 +1,6 @@
 // The tokens that Authenticate returns. A token names its user and its time, and is signed with the cluster's secret,
 // so every member can verify it and a login needs no log entry. The signature also covers the user's password hash: a
-// new password, or the deletion of the user, ends the token.
+// new password, or the deletion of the user, invalidates the token.
 import Crypto
 import KVCore
 
@@ -19,21 +19,23 @@ package struct AuthToken: Hashable, Sendable {
     package init?(_ text: String, _ table: AuthTable) {
         let parts = text.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3, let name = Hexadecimal.bytes(parts[0]), let issued = Int64(parts[1]),
-            let code = Hexadecimal.bytes(parts[2]), !table.secret.isEmpty, table.users[Key(name)] != nil
+            let signature = Hexadecimal.bytes(parts[2]), !table.secret.isEmpty, table.users[Key(name)] != nil
         else { return nil }
         self.init(user: Key(name), issued: issued)
         let key = SymmetricKey(data: table.secret)
-        guard HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: signed(table), using: key) else {
+        guard HMAC<SHA256>.isValidAuthenticationCode(signature, authenticating: signedPayload(table), using: key) else {
             return nil
         }
     }
 
+    /// The token as clients get it: `USER.ISSUED.SIGNATURE`, with the user and the signature in hexadecimal.
     package func text(_ table: AuthTable) -> String {
-        let code = HMAC<SHA256>.authenticationCode(for: signed(table), using: SymmetricKey(data: table.secret))
-        return "\(Hexadecimal.text(user.bytes)).\(issued).\(Hexadecimal.text(code.withUnsafeBytes { Array($0) }))"
+        let signature = HMAC<SHA256>.authenticationCode(for: signedPayload(table), using: SymmetricKey(data: table.secret))
+        let signatureBytes: [UInt8] = signature.withUnsafeBytes { Array($0) }
+        return "\(Hexadecimal.text(user.bytes)).\(issued).\(Hexadecimal.text(signatureBytes))"
     }
 
-    private func signed(_ table: AuthTable) -> [UInt8] {
+    private func signedPayload(_ table: AuthTable) -> [UInt8] {
         var writer = ByteWriter()
         writer.put(user.bytes)
         writer.put(issued)
@@ -42,26 +44,27 @@ package struct AuthToken: Hashable, Sendable {
     }
 }
 
-/// When one member last saw each token. As in etcd, a token ends when it was not used for its lifetime.
+/// When one member last saw each token. As in etcd, a token expires when it was not used for its lifetime.
 package struct TokenUses: Sendable {
     /// The maximum number of tracked tokens. An untracked token expires one lifetime after it was issued, even if in
     /// use.
     private static let tokensMax = 100_000
-    private let lifeSeconds: Int64
-    private var used: [AuthToken: Int64] = [:]
-    private var sweptAt: Int64 = 0
+    private let ttlSeconds: Int64
+    private var lastUses: [AuthToken: Int64] = [:]
+    private var lastPruneTime: Int64 = 0
 
-    package init(lifeSeconds: Int64) { self.lifeSeconds = lifeSeconds }
+    package init(ttlSeconds: Int64) { self.ttlSeconds = ttlSeconds }
 
-    /// Records a use. Returns false if the token has ended.
+    /// Records a use. Returns false if the token has expired.
     package mutating func use(_ token: AuthToken, now: Int64) -> Bool {
-        let bound = now - lifeSeconds
-        if sweptAt < bound {
-            used = used.filter { $0.value >= bound }
-            sweptAt = now
+        let cutoff = now - ttlSeconds
+        if lastPruneTime < cutoff {
+            lastUses = lastUses.filter { $0.value >= cutoff }
+            lastPruneTime = now
         }
-        guard max(token.issued, used[token] ?? .min) >= bound else { return false }
-        if used.count < Self.tokensMax || used[token] != nil { used[token] = now }
+        let lastActivity = max(token.issued, lastUses[token] ?? .min)
+        guard lastActivity >= cutoff else { return false }
+        if lastUses.count < Self.tokensMax || lastUses[token] != nil { lastUses[token] = now }
         return true
     }
 }

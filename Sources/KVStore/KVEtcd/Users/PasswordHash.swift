@@ -1,6 +1,6 @@
 // Salted password hashes: PBKDF2 with HMAC-SHA-512 (RFC 8018 §5.2). The stored form names its number of rounds, so the
-// default can rise without ending old passwords. Making or verifying a hash is slow by design, and must never run on an
-// event loop.
+// default can rise without invalidating old passwords. Making or verifying a hash is slow by design, and must never run
+// on an event loop.
 import Crypto
 import _CryptoExtras
 
@@ -40,6 +40,7 @@ package struct PasswordHash: Hashable, Sendable {
         self.digest = digest
     }
 
+    /// The stored form: `$pbkdf2-sha512$ROUNDS$SALT$DIGEST`, with the salt and the digest in hexadecimal.
     package var stored: [UInt8] {
         Array("$\(Self.scheme)$\(rounds)$\(Hexadecimal.text(salt))$\(Hexadecimal.text(digest))".utf8)
     }
@@ -53,11 +54,11 @@ package struct PasswordHash: Hashable, Sendable {
 /// Bytes from the system's secure generator.
 package func randomBytes(_ count: Int) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: .min ... .max) } }
 
-/// Bytes as pairs of lowercase digits.
+/// Converts between bytes and lowercase hexadecimal text.
 enum Hexadecimal {
     static func text(_ bytes: [UInt8]) -> String { bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 
-    /// Returns nil if the text is not made of such pairs.
+    /// Returns nil if the text is not made of pairs of lowercase hexadecimal digits.
     static func bytes(_ text: Substring) -> [UInt8]? {
         let digits = text.utf8.compactMap { digit -> UInt8? in
             switch digit {

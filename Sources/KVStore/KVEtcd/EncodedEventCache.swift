@@ -5,34 +5,35 @@ import KVCore
 import Protobuf
 import Synchronization
 
-final class EventBytes: Sendable {
+final class EncodedEventCache: Sendable {
     /// The last encoded events and their bytes. Retaining the array keeps its address from being reused.
-    private struct Made {
+    private struct CacheEntry {
         var events: [KVEvent] = []
         var bytes: [UInt8] = []
     }
     private struct State {
-        var plain = Made()
-        var withPrevious = Made()
+        var withoutPrevious = CacheEntry()
+        var withPrevious = CacheEntry()
     }
     private let state = Mutex(State())
 
-    /// A whole response except the watch's ID.
+    /// Returns a `WatchResponse` without the watch's ID. `header` is called only if the events are not cached.
     func response(_ events: [KVEvent], withPrevious: Bool, _ header: () -> EtcdHeader) -> [UInt8] {
         state.withLock { state in
-            if withPrevious { return Self.bytes(&state.withPrevious, events, true, header) }
-            return Self.bytes(&state.plain, events, false, header)
+            if withPrevious { return Self.encode(&state.withPrevious, events, withPrevious: true, header) }
+            return Self.encode(&state.withoutPrevious, events, withPrevious: false, header)
         }
     }
 
-    private static func bytes(
-        _ made: inout Made, _ events: [KVEvent], _ withPrevious: Bool, _ header: () -> EtcdHeader
+    private static func encode(
+        _ entry: inout CacheEntry, _ events: [KVEvent], withPrevious: Bool, _ header: () -> EtcdHeader
     ) -> [UInt8] {
-        if made.events.isSame(as: events) { return made.bytes }
+        if entry.events.isSame(as: events) { return entry.bytes }
         let bytes = ProtobufWriter.response(header()) { writer in
+            // Field 11 is `events`.
             for event in events { writer.event(11, event, withPrevious: withPrevious) }
         }
-        made = Made(events: events, bytes: bytes)
+        entry = CacheEntry(events: events, bytes: bytes)
         return bytes
     }
 }

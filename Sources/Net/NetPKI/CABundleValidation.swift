@@ -1,10 +1,10 @@
 // Validates a CA bundle from a configuration before any connection uses it. No I/O.
 import NIOSSL
 
-package enum AuthorityText {
+package enum CABundleValidation {
     /// The reason why a PEM text contains no CA, in the words of Go's client; nil if it contains at least one.
     package static func problem(_ pem: String) -> String? {
-        let blocks = blocks(pem)
+        let blocks = pemBlocks(pem)
         if blocks.isEmpty { return "unable to load root certificates: unable to parse bytes as PEM block" }
         var hasCertificates = false
         for block in blocks where block.type == "CERTIFICATE" {
@@ -23,8 +23,8 @@ package enum AuthorityText {
                 : "no valid certificate authority data seen")
     }
 
-    /// The blocks between lines of dashes, with these lines. Other text is skipped.
-    private static func blocks(_ pem: String) -> [(type: String, text: String)] {
+    /// The PEM blocks of a text, each including its BEGIN and END lines. Other text is skipped.
+    private static func pemBlocks(_ pem: String) -> [(type: String, text: String)] {
         let (begin, end, dashes) = ("-----BEGIN ", "-----END ", "-----")
         var blocks: [(type: String, text: String)] = []
         var type: String?

@@ -1,10 +1,11 @@
 // A table of etcd v3's protobuf messages and enums, for the JSON gateway: field names, numbers and types. A message
 // that is not listed has no fields.
 
-package enum EtcdForms {
-    package static let table = FormTable(messages, choices: choices)
+package enum EtcdSchema {
+    package static let table = MessageTable(messages, enums: enums)
 
-    /// `*` marks a repeated field. `?` marks a `oneof` field, whose default value is significant.
+    /// One line per message: its name, then each field as `name=number:type`. `*` marks a repeated field. `?` marks a
+    /// `oneof` field, whose default value is significant.
     private static let messages = """
         KeyValue key=1:bytes create_revision=2:int64 mod_revision=3:int64 version=4:int64 value=5:bytes \
             lease=6:int64
@@ -120,8 +121,8 @@ package enum EtcdForms {
         ResignResponse header=1:ResponseHeader
         """
 
-    /// The names of enum values, by number from 0.
-    private static let choices = """
+    /// One line per enum: its name, then the names of its values, numbered from 0.
+    private static let enums = """
         EventType PUT DELETE
         Type READ WRITE READWRITE
         SortOrder NONE ASCEND DESCEND
