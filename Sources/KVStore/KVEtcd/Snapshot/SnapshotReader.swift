@@ -43,6 +43,8 @@ extension SnapshotContents {
     private static let digestBytes = 32
     /// A database's size is a multiple of this, so the remainder of a file's size shows whether a digest follows.
     private static let alignment = 512
+    /// Revisions in a file must be below this, so that a restore can raise them without overflow.
+    private static let revisionLimit = Int64.max / 2
 
     /// Reads a snapshot file. With `isChecked`, it must end with its digest.
     package init(path: String, target requested: SnapshotTarget = .latest, isChecked: Bool = true) throws {
@@ -102,7 +104,9 @@ extension SnapshotContents {
     private mutating func readMeta(_ file: BoltReader) throws {
         try file.forEach("meta") { key, value in
             if ["finishedCompactRev", "scheduledCompactRev"].contains(where: { key.elementsEqual($0.utf8) }) {
-                guard let position = SnapshotKey(value), position.main >= 0 else { throw BoltError("a compaction is malformed") }
+                guard let position = SnapshotKey(value), position.main >= 0, position.main < Self.revisionLimit else {
+                    throw BoltError("a compaction is malformed")
+                }
                 compactRevision = max(compactRevision, Revision(position.main))
             }
             return true
@@ -146,7 +150,7 @@ extension SnapshotContents {
     /// Replays all changes up to `target`. The bucket `key` has them in the order of their revisions.
     private mutating func readKeys(_ file: BoltReader) throws {
         let hasKeys = try file.forEach("key") { key, value in
-            guard let position = SnapshotKey(key), position.main > 0, position.main < Int64.max / 2 else {
+            guard let position = SnapshotKey(key), position.main > 0, position.main < Self.revisionLimit else {
                 throw BoltError("a revision is malformed")
             }
             versionCount += 1
