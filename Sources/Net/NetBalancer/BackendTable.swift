@@ -41,7 +41,7 @@ package enum BackendHealth: Hashable, Sendable {
     case healthy
     /// The backend responds but cannot serve, for example a master without a leader. It disconnects its clients itself.
     case cutOff
-    /// No answer in time, or a bad one.
+    /// No response in time, or a bad one.
     case failed
 }
 
@@ -50,29 +50,33 @@ package struct BackendTable: Sendable {
     package static let recoveryProbes = 2
     /// The number of failed probes, about 3 s, after which a backend that refuses connections loses its existing ones.
     /// A stopping server accepts no new connections but still answers the requests in flight.
-    package static let leavingProbes = 10
+    package static let drainingProbes = 10
 
     private struct Row: Sendable {
         var state = BackendState.active
+        /// The number of successful probes in a row since the backend failed.
         var successes = 0
+        /// The number of failed probes and refused connections since the last successful probe.
         var failures = 0
         var connections = 0
         /// The number of recently closed connections. They count as load too; otherwise a backend that fails fast would
         /// look like the least loaded.
-        var ended = 0
+        var recentlyClosed = 0
         var isCutOff = false
         /// Whether the balancer has closed this backend's connections since the backend failed.
-        var isAbandoned = false
+        var isDisconnected = false
         /// The number of failed probes since the backend refused a connection; nil if it has not refused one.
         var probesSinceRefusal: Int?
 
-        var isLeaving: Bool { probesSinceRefusal.map { $0 < BackendTable.leavingProbes } ?? false }
+        /// Whether the backend began to refuse connections so recently that it may still be finishing requests.
+        var isDraining: Bool { probesSinceRefusal.map { $0 < BackendTable.drainingProbes } ?? false }
 
         /// Whether the backend has not failed and passed its last probe.
-        var isFine: Bool { state != .failed && failures == 0 }
+        var isHealthy: Bool { state != .failed && failures == 0 }
     }
     private var rows: [Backend: Row] = [:]
-    private var turn = 0
+    /// Advances with each connection, to break ties round-robin.
+    private var rotation = 0
     private let probeFailuresMax: Int
 
     /// `probeFailuresMax` is the number of consecutive failed probes after which a backend counts as failed.
@@ -86,7 +90,7 @@ package struct BackendTable: Sendable {
     package func connections(to backend: Backend) -> Int { rows[backend]?.connections ?? 0 }
 
     /// Whether a backend that is not marked as failed has failed its last probe. The next probe should then come soon.
-    package var isInDoubt: Bool { rows.values.contains { $0.state != .failed && $0.failures > 0 } }
+    package var hasSuspectBackend: Bool { rows.values.contains { $0.state != .failed && $0.failures > 0 } }
 
     /// Whether every backend is active and none is cut off.
     package var isSettled: Bool { rows.values.allSatisfy { $0.state == .active && !$0.isCutOff } }
@@ -94,32 +98,34 @@ package struct BackendTable: Sendable {
     /// The backends whose last response said that they are cut off from their leader.
     package var cutOff: [Backend] { backends.filter { rows[$0]?.isCutOff == true } }
 
-    /// Replaces the list; known backends keep their state. Returns those that are gone.
+    /// Replaces the list; known backends keep their state. Returns the removed backends.
     @discardableResult
     package mutating func replace(_ backends: [Backend]) -> [Backend] {
-        let gone = rows.keys.filter { !backends.contains($0) }.sorted()
-        for backend in gone { rows[backend] = nil }
+        let removed = rows.keys.filter { !backends.contains($0) }.sorted()
+        for backend in removed { rows[backend] = nil }
         for backend in backends where rows[backend] == nil { rows[backend] = Row() }
-        return gone
+        return removed
     }
 
     /// Returns the backends in the order in which to try them. Active backends come first, the least loaded first, with
-    /// ties broken round-robin. Doubtful and recovering backends follow, then those that are cut off, then failed ones.
+    /// ties broken round-robin. Suspect and recovering backends follow, then those that are cut off, then failed ones.
     package mutating func order() -> [Backend] {
-        turn &+= 1
+        rotation &+= 1
         let sorted = backends
         guard !sorted.isEmpty else { return [] }
-        let start = abs(turn % sorted.count)
+        let start = abs(rotation % sorted.count)
         let rotated = Array(sorted[start...] + sorted[..<start])
-        func rank(_ backend: Backend) -> (Int, Int, Int) {
+        func rank(_ backend: Backend) -> (tier: Int, failures: Int, load: Int) {
             let row = rows[backend] ?? Row()
-            if row.state == .failed { return (3, row.failures, row.connections) }
-            let place = row.isCutOff ? 2 : row.state == .active && row.failures == 0 ? 0 : 1
-            return (place, 0, row.connections + row.ended)
+            if row.state == .failed { return (tier: 3, failures: row.failures, load: row.connections) }
+            let load = row.connections + row.recentlyClosed
+            if row.isCutOff { return (tier: 2, failures: 0, load: load) }
+            let isFullyHealthy = row.state == .active && row.failures == 0
+            return (tier: isFullyHealthy ? 0 : 1, failures: 0, load: load)
         }
         return rotated.enumerated().sorted { left, right in
             let (a, b) = (rank(left.element), rank(right.element))
-            return (a.0, a.1, a.2, left.offset) < (b.0, b.1, b.2, right.offset)
+            return (a.tier, a.failures, a.load, left.offset) < (b.tier, b.failures, b.load, right.offset)
         }.map(\.element)
     }
 
@@ -128,7 +134,7 @@ package struct BackendTable: Sendable {
     package mutating func closed(_ backend: Backend) {
         guard let count = rows[backend]?.connections, count > 0 else { return }
         rows[backend]?.connections = count - 1
-        rows[backend]?.ended += 1
+        rows[backend]?.recentlyClosed += 1
     }
 
     /// Records that a backend refused a connection. It gets no new ones, but keeps its existing ones for now. Returns
@@ -143,46 +149,46 @@ package struct BackendTable: Sendable {
     }
 
     /// Records a failed connection attempt other than a refusal. The next probe decides whether the backend has failed.
-    package mutating func doubted(_ backend: Backend) {
+    package mutating func markSuspect(_ backend: Backend) {
         if rows[backend]?.failures == 0 { rows[backend]?.failures = 1 }
     }
 
     /// Records the results of one round of probes. Returns the backends whose connections must be closed.
-    package mutating func probed(_ answers: [Backend: BackendHealth]) -> [Backend] {
-        for (backend, health) in answers {
+    package mutating func recordProbes(_ healthByBackend: [Backend: BackendHealth]) -> [Backend] {
+        for (backend, health) in healthByBackend {
             // The count of closed connections is halved each round, and reset for a backend that has recovered.
-            let ended = rows[backend]?.state == .active ? (rows[backend]?.ended ?? 0) / 2 : 0
-            rows[backend]?.ended = ended
+            let recentlyClosed = rows[backend]?.state == .active ? (rows[backend]?.recentlyClosed ?? 0) / 2 : 0
+            rows[backend]?.recentlyClosed = recentlyClosed
             if health != .failed {
                 rows[backend]?.isCutOff = health == .cutOff
-                succeed(backend)
+                recordSuccess(backend)
             } else {
                 rows[backend]?.failures += 1
-                if rows[backend]?.failures ?? 0 >= probeFailuresMax { rows[backend]?.state = .failed }
+                if (rows[backend]?.failures ?? 0) >= probeFailuresMax { rows[backend]?.state = .failed }
                 rows[backend]?.successes = 0
                 rows[backend]?.probesSinceRefusal? += 1
             }
         }
-        return abandoned()
+        return selectBackendsToDisconnect()
     }
 
-    private mutating func succeed(_ backend: Backend) {
+    private mutating func recordSuccess(_ backend: Backend) {
         guard let row = rows[backend] else { return }
         rows[backend]?.failures = 0
         rows[backend]?.probesSinceRefusal = nil
         guard row.state != .active else { return }
         rows[backend]?.successes += 1
         rows[backend]?.state = row.successes + 1 >= Self.recoveryProbes ? .active : .recovering
-        rows[backend]?.isAbandoned = false
+        rows[backend]?.isDisconnected = false
     }
 
     /// Returns the failed backends whose connections must be closed now. Each is returned once per failure, and only
     /// while another backend is healthy.
-    private mutating func abandoned() -> [Backend] {
-        guard rows.values.contains(where: \.isFine) else { return [] }
-        let list = rows.filter { $0.value.state == .failed && !$0.value.isAbandoned && !$0.value.isLeaving }.keys
-            .sorted()
-        for backend in list { rows[backend]?.isAbandoned = true }
-        return list
+    private mutating func selectBackendsToDisconnect() -> [Backend] {
+        guard rows.values.contains(where: \.isHealthy) else { return [] }
+        let failedRows = rows.filter { $0.value.state == .failed && !$0.value.isDisconnected && !$0.value.isDraining }
+        let selected = failedRows.keys.sorted()
+        for backend in selected { rows[backend]?.isDisconnected = true }
+        return selected
     }
 }

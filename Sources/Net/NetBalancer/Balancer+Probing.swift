@@ -17,87 +17,84 @@ extension Balancer {
     }
 
     /// Schedules a check for silent backends after `silenceMax`. Called when a client starts to wait for a response.
-    func watchSilence() {
+    func scheduleSilenceCheck() {
         state.withLock { state in
-            guard !state.isWatching, !state.isStopped, probe != nil else { return }
-            state.isWatching = true
+            guard !state.isSilenceCheckScheduled, !state.isStopped, probe != nil else { return }
+            state.isSilenceCheckScheduled = true
             listenGroup.next().scheduleTask(in: configuration.silenceMax) { [self] in checkSilence() }
         }
     }
 
     private func checkSilence() {
-        let bound = NIODeadline.now() - configuration.silenceMax
-        // True if a client has waited too long, false if no client waits, and nil if clients wait but not yet too long.
-        let isSuspicious = state.withLock { state in
-            let owed = state.connections.values.compactMap(\.silence.owedSince)
-            state.isWatching = false
-            return owed.contains { $0 <= bound } ? true : owed.isEmpty ? false : nil
+        let cutoffTime = NIODeadline.now() - configuration.silenceMax
+        let waitStarts = state.withLock { state -> [NIODeadline] in
+            state.isSilenceCheckScheduled = false
+            return state.connections.values.compactMap(\.responseWait.waitingSince)
         }
-        if isSuspicious == true { startRound() }
-        if isSuspicious != false { watchSilence() }
+        if waitStarts.contains(where: { $0 <= cutoffTime }) { startRound() }
+        if !waitStarts.isEmpty { scheduleSilenceCheck() }
     }
 
     /// Starts a round of probes unless one is in progress. `due` is the time for which the round was scheduled.
     func startRound(due: NIODeadline? = nil) {
         let round: (backends: [Backend], limit: TimeAmount)? = state.withLock { state in
             guard !state.isStopped else { return nil }
-            if let due { state.patience.note(delay: NIODeadline.now() - due) }
+            if let due { state.probeTimeout.record(delay: NIODeadline.now() - due) }
             switch state.round {
             case .running: return nil
             case .waiting(let next): next.cancel()
             case .none: break
             }
             state.round = .running
-            return (state.table.backends, state.patience.limit)
+            return (state.table.backends, state.probeTimeout.limit)
         }
         guard let round else { return }
-        Task(executorPreference: executor) { await self.run(round.backends, round.limit) }
+        Task(executorPreference: executor) { await self.runRound(round.backends, round.limit) }
     }
 
-    private func run(_ backends: [Backend], _ limit: TimeAmount) async {
-        let began = NIODeadline.now()
-        let found = await withTaskGroup(of: (Backend, (health: BackendHealth, time: TimeAmount)).self) { group in
+    /// Probes all backends, records the results, schedules the next round, and disconnects the backends that failed.
+    private func runRound(_ backends: [Backend], _ limit: TimeAmount) async {
+        let startedAt = NIODeadline.now()
+        let results = await withTaskGroup(of: (Backend, (health: BackendHealth, time: TimeAmount)).self) { group in
             for backend in backends {
-                group.addTask { (backend, (await self.check(backend, limit), NIODeadline.now() - began)) }
+                group.addTask { (backend, (await self.checkHealth(backend, limit), NIODeadline.now() - startedAt)) }
             }
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
-        let answers = found.mapValues(\.health)
+        let healthByBackend = results.mapValues(\.health)
         var refusing: [Backend] = []
-        for backend in backends where answers[backend] == .failed {
-            if await refuses(backend) { refusing.append(backend) }
+        for backend in backends where healthByBackend[backend] == .failed {
+            if await isRefusingConnections(backend) { refusing.append(backend) }
         }
         let (failed, cutOff): ([Backend], [Backend]) = state.withLock { state in
             guard !state.isStopped else { return ([], []) }
             for connection in state.connections.values {
-                guard let health = answers[connection.backend], health != .failed else { continue }
-                connection.silence.forgive(before: began)
+                guard let health = healthByBackend[connection.backend], health != .failed else { continue }
+                connection.responseWait.clear(before: startedAt)
             }
-            state.patience.learn(found.values.filter { $0.health != .failed }.map(\.time))
+            state.probeTimeout.recordResponseTimes(results.values.filter { $0.health != .failed }.map(\.time))
             for backend in refusing { state.table.refused(backend) }
-            let before = state.table.cutOff
-            let failed = state.table.probed(answers)
+            let previouslyCutOff = state.table.cutOff
+            let failed = state.table.recordProbes(healthByBackend)
             // A failed probe is repeated at once, because a client may be waiting for a frozen master.
-            let pause =
-                state.table.isInDoubt
-                ? .milliseconds(1)
-                : state.table.isSettled ? configuration.idleProbeInterval : configuration.probeInterval
+            let interval = state.table.isSettled ? configuration.idleProbeInterval : configuration.probeInterval
+            let pause: TimeAmount = state.table.hasSuspectBackend ? .milliseconds(1) : interval
             let due = NIODeadline.now() + pause
             state.round = .waiting(listenGroup.next().scheduleTask(deadline: due) { [self] in startRound(due: due) })
             let cutOff = state.table.cutOff
             // Reports newly cut-off backends only if another backend is healthy. During an election, or without a
             // majority, all masters say that they are cut off.
-            return (failed, answers.values.contains(.healthy) ? cutOff.filter { !before.contains($0) } : [])
+            return (failed, healthByBackend.values.contains(.healthy) ? cutOff.filter { !previouslyCutOff.contains($0) } : [])
         }
-        note(cutOff: cutOff)
-        giveUp(failed)
+        logCutOff(cutOff)
+        disconnectFailed(failed)
     }
 
-    private func check(_ backend: Backend, _ limit: TimeAmount) async -> BackendHealth {
-        if let probe { await probe(backend, limit) } else { await connects(backend) }
+    private func checkHealth(_ backend: Backend, _ limit: TimeAmount) async -> BackendHealth {
+        if let probe { await probe(backend, limit) } else { await probeByConnecting(backend) }
     }
 
-    private func connects(_ backend: Backend) async -> BackendHealth {
+    private func probeByConnecting(_ backend: Backend) async -> BackendHealth {
         do {
             try await connect(backend, within: configuration.connectTimeout)
             return .healthy
@@ -107,7 +104,7 @@ extension Balancer {
     }
 
     /// Whether the backend's machine refuses a TCP connection, which means that the server is stopping or has ended.
-    private func refuses(_ backend: Backend) async -> Bool {
+    private func isRefusingConnections(_ backend: Backend) async -> Bool {
         do {
             try await connect(backend, within: Self.refusalTimeout)
             return false

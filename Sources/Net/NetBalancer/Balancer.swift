@@ -14,9 +14,9 @@ package struct BalancerConfiguration: Sendable {
     package var idleProbeInterval: TimeAmount = .seconds(1)
     /// Time between rounds while a backend is failed or recovering.
     package var probeInterval: TimeAmount = .milliseconds(300)
-    /// A backend that owes a client an answer for this long is probed at once.
+    /// A backend that leaves a client waiting for this long is probed at once.
     package var silenceMax: TimeAmount = .milliseconds(200)
-    /// The probe timeout. It is raised while all backends are slow: see `ProbePatience`.
+    /// The probe timeout. It is raised while all backends are slow: see `AdaptiveProbeTimeout`.
     package var probeTimeout: TimeAmount = .milliseconds(300)
     /// The upper limit of the raised probe timeout.
     package var probeTimeoutMax: TimeAmount = .seconds(3)
@@ -38,11 +38,11 @@ package final class Balancer: Sendable {
     /// The state of the rounds of probes.
     enum Round { case none, running, waiting(Scheduled<Void>) }
 
-    /// A client's connection that goes on to a backend.
+    /// The backend side of a forwarded connection.
     struct Connection {
         var backend: Backend
         var channel: any Channel
-        var silence: Silence
+        var responseWait: ResponseWait
     }
 
     struct State {
@@ -50,9 +50,9 @@ package final class Balancer: Sendable {
         var listeners: [any Channel] = []
         var connections: [ObjectIdentifier: Connection] = [:]
         var round = Round.none
-        var patience: ProbePatience
+        var probeTimeout: AdaptiveProbeTimeout
         /// The next check for silent backends is scheduled.
-        var isWatching = false
+        var isSilenceCheckScheduled = false
         var isStopped = false
     }
 
@@ -63,7 +63,7 @@ package final class Balancer: Sendable {
     let executor: (any TaskExecutor)?
     let probe: Probe?
     let state: Mutex<State>
-    private let places: ConnectionPlaces
+    private let connectionLimiter: ConnectionLimiter
     private let logger: Logger
 
     /// Connections to backends are made on `connectGroup`, whose threads may live in another network namespace.
@@ -79,11 +79,11 @@ package final class Balancer: Sendable {
         self.executor = executor
         self.probe = probe
         self.logger = logger
-        places = ConnectionPlaces(hosts: configuration.outsideConnectionsMax, local: configuration.connectionsMax)
+        connectionLimiter = ConnectionLimiter(hosts: configuration.outsideConnectionsMax, local: configuration.connectionsMax)
         state = Mutex(
             State(
                 table: BackendTable(backends, probeFailuresMax: configuration.probeFailuresMax),
-                patience: ProbePatience(
+                probeTimeout: AdaptiveProbeTimeout(
                     shortest: configuration.probeTimeout, longest: configuration.probeTimeoutMax)))
     }
 
@@ -115,8 +115,8 @@ package final class Balancer: Sendable {
 
     /// Sets new backends; connections to removed ones are closed.
     package func replace(_ backends: [Backend]) {
-        let gone = state.withLock { $0.table.replace(backends) }
-        for backend in gone { closeConnections(of: backend) }
+        let removed = state.withLock { $0.table.replace(backends) }
+        for backend in removed { closeConnections(of: backend) }
     }
 
     package func stop() async {
@@ -138,17 +138,20 @@ package final class Balancer: Sendable {
     /// That is necessary because NIO reads all bytes of a half-closed client despite `autoRead`, and they would be
     /// lost.
     private func accept(_ client: any Channel) -> EventLoopFuture<Void> {
-        let isAdmitted = places.admit(client) { [logger] host in
+        let isAdmitted = connectionLimiter.admit(client) { [logger] host in
             logger.warning("connection refused: its host has too many", metadata: ["host": "\(host)"])
         }
         let joined = client.eventLoop.makePromise(of: Void.self)
-        attempt(client, isAdmitted ? state.withLock { $0.table.order() }[...] : [], joined)
+        // A client over the limit gets no candidates, which closes its connection.
+        let candidates: [Backend] = isAdmitted ? state.withLock { $0.table.order() } : []
+        connectToBackend(client, candidates[...], joined)
         return joined.futureResult
     }
 
-    /// Tries the backends in `rest` in order. If none accepts, fails `joined`, which closes the client's connection.
-    private func attempt(_ client: any Channel, _ rest: ArraySlice<Backend>, _ joined: EventLoopPromise<Void>) {
-        guard let backend = rest.first else { return joined.fail(ChannelError.ioOnClosedChannel) }
+    /// Tries the backends in `candidates` in order. If none accepts, fails `joined`, which closes the client's
+    /// connection.
+    private func connectToBackend(_ client: any Channel, _ candidates: ArraySlice<Backend>, _ joined: EventLoopPromise<Void>) {
+        guard let backend = candidates.first else { return joined.fail(ChannelError.ioOnClosedChannel) }
         let loop = connectGroup.next()
         loop.execute { [self] in
             ClientBootstrap(group: loop)
@@ -161,21 +164,22 @@ package final class Balancer: Sendable {
                     switch result {
                     case .success(let server): join(client, server, backend, joined)
                     case .failure(let error):
-                        noteFailure(backend, error)
-                        attempt(client, rest.dropFirst(), joined)
+                        recordConnectFailure(backend, error)
+                        connectToBackend(client, candidates.dropFirst(), joined)
                     }
                 }
         }
     }
 
+    /// Registers the new backend connection, and starts forwarding bytes between it and the client.
     private func join(
         _ client: any Channel, _ server: any Channel, _ backend: Backend, _ joined: EventLoopPromise<Void>
     ) {
         let id = ObjectIdentifier(server)
-        let silence = Silence()
+        let responseWait = ResponseWait()
         let isStopped = state.withLock { state in
             guard !state.isStopped else { return true }
-            state.connections[id] = Connection(backend: backend, channel: server, silence: silence)
+            state.connections[id] = Connection(backend: backend, channel: server, responseWait: responseWait)
             state.table.opened(backend)
             return false
         }
@@ -189,28 +193,28 @@ package final class Balancer: Sendable {
             }
         }
         splice(
-            client, server, onRead: { [self] in if silence.asked() { watchSilence() } }, onAnswer: silence.answered
+            client, server, onRead: { [self] in if responseWait.clientSent() { scheduleSilenceCheck() } }, onResponse: responseWait.backendSent
         ).cascade(to: joined)
     }
 
-    private func noteFailure(_ backend: Backend, _ error: any Error) {
+    private func recordConnectFailure(_ backend: Backend, _ error: any Error) {
         if Self.isRefusal(error) {
             // Logs only the first refusal, because clients retry many times a second while no master runs.
             guard state.withLock({ $0.table.refused(backend) }) else { return }
-            logger.info("backend takes no connections", metadata: ["backend": "\(backend)"])
+            logger.info("backend refuses connections", metadata: ["backend": "\(backend)"])
         } else {
-            state.withLock { $0.table.doubted(backend) }
+            state.withLock { $0.table.markSuspect(backend) }
             startRound()
         }
     }
 
-    func note(cutOff backends: [Backend]) {
+    func logCutOff(_ backends: [Backend]) {
         for backend in backends {
-            logger.info("backend is cut off: new connections go to others", metadata: ["backend": "\(backend)"])
+            logger.info("backend is cut off from its leader; avoiding it", metadata: ["backend": "\(backend)"])
         }
     }
 
-    func giveUp(_ backends: [Backend]) {
+    func disconnectFailed(_ backends: [Backend]) {
         for backend in backends {
             logger.info("backend failed", metadata: ["backend": "\(backend)"])
             closeConnections(of: backend)
@@ -224,13 +228,13 @@ package final class Balancer: Sendable {
 }
 
 /// Joins two channels whose `autoRead` is off: bytes, half-closes and back-pressure go both ways. `onRead` is called
-/// for bytes from `left`, `onAnswer` for bytes from `right`. Completes when both are joined; a failure closes them.
+/// for bytes from `left`, `onResponse` for bytes from `right`. Completes when both are joined; a failure closes them.
 @discardableResult package func splice(
     _ left: any Channel, _ right: any Channel, onRead: (@Sendable () -> Void)? = nil,
-    onAnswer: (@Sendable () -> Void)? = nil
+    onResponse: (@Sendable () -> Void)? = nil
 ) -> EventLoopFuture<Void> {
     let first = left.pipeline.addHandler(SpliceHandler(right, onRead))
-    let second = right.pipeline.addHandler(SpliceHandler(left, onAnswer))
+    let second = right.pipeline.addHandler(SpliceHandler(left, onResponse))
     let joined = first.and(second).map { _ in }
     joined.whenComplete { result in
         if case .failure = result {

@@ -12,15 +12,15 @@ package final class UrgentLoop: TaskExecutor {
 
     package init() {
         eventLoop = group.next()
-        eventLoop.execute { Self.preferThread() }
+        eventLoop.execute { Self.raiseThreadPriority() }
     }
 
     /// Raises the priority of the calling thread only (ID 0 on Linux), not of threads that it creates. Without
     /// permission it has no effect.
-    package static func preferThread() {
-        let resetsOnFork: Int32 = 0x4000_0000
-        var usual = sched_param()
-        guard sched_setscheduler(0, SCHED_OTHER | resetsOnFork, &usual) == 0 else { return }
+    package static func raiseThreadPriority() {
+        let resetsOnFork: Int32 = 0x4000_0000  // SCHED_RESET_ON_FORK
+        var defaultParameters = sched_param()
+        guard sched_setscheduler(0, SCHED_OTHER | resetsOnFork, &defaultParameters) == 0 else { return }
         _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
     }
 
@@ -32,13 +32,13 @@ package final class UrgentLoop: TaskExecutor {
     /// Sleeps for `time`, and throws if the task is cancelled. Uses the loop's timer, because `Task.sleep` would resume
     /// on a shared thread.
     package func pause(for time: TimeAmount) async throws {
-        let end = eventLoop.makePromise(of: Void.self)
-        let timer = eventLoop.scheduleTask(in: time) { end.succeed() }
+        let wakeUp = eventLoop.makePromise(of: Void.self)
+        let timer = eventLoop.scheduleTask(in: time) { wakeUp.succeed() }
         try await withTaskCancellationHandler {
-            try await end.futureResult.get()
+            try await wakeUp.futureResult.get()
         } onCancel: {
             timer.cancel()
-            end.fail(CancellationError())
+            wakeUp.fail(CancellationError())
         }
     }
 }

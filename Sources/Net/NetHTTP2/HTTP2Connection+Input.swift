@@ -22,13 +22,13 @@ struct HTTP2InputState {
     var window: HTTP2ReceiveWindow
     /// The number of consecutive DATA frames without content.
     var emptyFrames = 0
-    var resets = HTTP2Limit(HTTP2.resetsMax, now: .now())
-    var controlFrames: HTTP2Limit
+    var resets = HTTP2RateLimit(HTTP2.resetsMax, now: .now())
+    var controlFrames: HTTP2RateLimit
 
     init(_ settings: HTTP2ServerSettings) {
         decoder = HTTP2FieldDecoder(headerBytesMax: settings.headerBytesMax)
-        window = HTTP2ReceiveWindow(open: settings.connectionWindowBytes)
-        controlFrames = HTTP2Limit(settings.controlFramesMax, now: .now())
+        window = HTTP2ReceiveWindow(available: settings.connectionWindowBytes)
+        controlFrames = HTTP2RateLimit(settings.controlFramesMax, now: .now())
     }
 }
 
@@ -38,7 +38,7 @@ extension HTTP2Connection {
         guard input.hasPreface else { return try receivePreface() }
         guard let head = input.bytes.head else { return false }
         guard head.length <= HTTP2.frameBytesMax else { throw HTTP2ConnectionError(.frameSize, "\(head.length) bytes") }
-        guard let body = input.bytes.body(head.length) else { return false }
+        guard let body = input.bytes.nextPayload(head.length) else { return false }
         let type = HTTP2FrameType(rawValue: head.type)
         if input.block != nil, type != .continuation {
             throw HTTP2ConnectionError(.protocolError, "CONTINUATION expected")
@@ -52,18 +52,20 @@ extension HTTP2Connection {
         case .settings: try receiveSettings(head, body)
         case .ping: try receivePing(head, body)
         case .windowUpdate: try receiveWindowUpdate(head, body)
-        case .push: throw HTTP2ConnectionError(.protocolError, "a client pushes nothing")
+        case .push: throw HTTP2ConnectionError(.protocolError, "PUSH_PROMISE from a client")
         case .priority, .goAway, nil: try countControlFrame()
         }
         return true
     }
 
     private func receivePreface() throws -> Bool {
-        guard let isWhole = input.bytes.take(HTTP2.preface) else {
-            throw HTTP2ConnectionError(.protocolError, "no preface")
+        switch input.bytes.consumePreface() {
+        case .mismatch: throw HTTP2ConnectionError(.protocolError, "no preface")
+        case .incomplete: return false
+        case .complete:
+            input.hasPreface = true
+            return true
         }
-        input.hasPreface = isWhole
-        return isWhole
     }
 
     private func countControlFrame() throws {
@@ -83,7 +85,8 @@ extension HTTP2Connection {
         stream.reset(code)
     }
 
-    private func unpadded(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws -> ByteBuffer {
+    /// The frame's payload without its padding and the byte that gives the padding's length.
+    private func removingPadding(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws -> ByteBuffer {
         guard head.has(HTTP2Flag.padded) else { return body }
         var body = body
         guard let padding: UInt8 = body.readInteger(), Int(padding) <= body.readableBytes else {
@@ -101,19 +104,22 @@ extension HTTP2Connection {
             guard head.length == 0, input.hasSettings else { throw HTTP2ConnectionError(.frameSize, "SETTINGS") }
             return
         }
-        guard head.length % 6 == 0 else { throw HTTP2ConnectionError(.frameSize, "SETTINGS") }
+        guard head.length % HTTP2.settingBytes == 0 else { throw HTTP2ConnectionError(.frameSize, "SETTINGS") }
         var body = body
-        let before = peer.window
+        let oldWindow = peer.window
         while let name: UInt16 = body.readInteger(), let value: UInt32 = body.readInteger() {
             try peer.set(name, value)
         }
         beginFrame(.settings, flags: HTTP2Flag.ack, length: 0)
-        if !exchange(&input.hasSettings, with: true) { service.handle(.greeted) }
-        guard peer.window != before else { return }
+        if !input.hasSettings {
+            input.hasSettings = true
+            service.handle(.handshakeCompleted)
+        }
+        guard peer.window != oldWindow else { return }
         for stream in streams.values {
-            stream.sendWindow += peer.window - before
+            stream.sendWindow += peer.window - oldWindow
             guard stream.sendWindow <= HTTP2.windowMax else { throw HTTP2ConnectionError(.flowControl, "SETTINGS") }
-            lineUp(stream)
+            scheduleSending(stream)
         }
     }
 
@@ -130,11 +136,11 @@ extension HTTP2Connection {
         guard head.length == 4, let word = body.getInteger(at: body.readerIndex, as: UInt32.self) else {
             throw HTTP2ConnectionError(.frameSize, "WINDOW_UPDATE")
         }
-        let bytes = Int(word & 0x7fff_ffff)
-        let faultCode: HTTP2Code = bytes == 0 ? .protocolError : .flowControl
+        let bytes = Int(word & 0x7fff_ffff)  // The top bit is reserved.
+        let errorCode: HTTP2Code = bytes == 0 ? .protocolError : .flowControl
         if head.stream == 0 {
             guard bytes > 0, sendWindow + bytes <= HTTP2.windowMax else {
-                throw HTTP2ConnectionError(faultCode, "WINDOW_UPDATE")
+                throw HTTP2ConnectionError(errorCode, "WINDOW_UPDATE")
             }
             sendWindow += bytes
             return
@@ -142,16 +148,18 @@ extension HTTP2Connection {
         guard head.stream <= input.lastStream else { throw HTTP2ConnectionError(.protocolError, "an idle stream") }
         // A client may refill the window of each response that has just ended, so this is not a control frame.
         guard let stream = streams[head.stream] else { return }
-        guard bytes > 0, stream.sendWindow + bytes <= HTTP2.windowMax else { return try reject(stream, faultCode) }
+        guard bytes > 0, stream.sendWindow + bytes <= HTTP2.windowMax else { return try reject(stream, errorCode) }
         stream.sendWindow += bytes
-        lineUp(stream)
+        scheduleSending(stream)
     }
 
     // MARK: Frames of streams
 
     private func receiveHeaders(_ head: HTTP2FrameHead, _ body: ByteBuffer) throws {
+        // Streams that a client opens have odd IDs.
         guard head.stream % 2 == 1 else { throw HTTP2ConnectionError(.protocolError, "stream \(head.stream)") }
-        var bytes = try unpadded(head, body)
+        var bytes = try removingPadding(head, body)
+        // Skips the 5 bytes of priority, which is ignored.
         if head.has(HTTP2Flag.priority), bytes.readSlice(length: 5) == nil {
             throw HTTP2ConnectionError(.frameSize, "HEADERS")
         }
@@ -205,10 +213,11 @@ extension HTTP2Connection {
         guard head.stream != 0, head.stream <= input.lastStream else {
             throw HTTP2ConnectionError(.protocolError, "DATA of an idle stream")
         }
-        guard input.window.take(head.length) else { throw HTTP2ConnectionError(.flowControl, "connection window") }
+        guard input.window.recordReceived(head.length) else { throw HTTP2ConnectionError(.flowControl, "connection window") }
         let isLast = head.has(HTTP2Flag.endStream)
-        let bytes = try unpadded(head, body)
-        input.emptyFrames = bytes.readableBytes == 0 && !isLast ? input.emptyFrames + 1 : 0
+        let bytes = try removingPadding(head, body)
+        let isEmptyFrame = bytes.readableBytes == 0 && !isLast
+        input.emptyFrames = isEmptyFrame ? input.emptyFrames + 1 : 0
         guard input.emptyFrames <= HTTP2.emptyFramesMax else {
             throw HTTP2ConnectionError(.enhanceYourCalm, "empty DATA")
         }
@@ -216,7 +225,7 @@ extension HTTP2Connection {
         // From here on, closing the stream returns these bytes to the connection's window.
         stream.heldBytes += head.length
         guard !stream.isInputEnded else { return try reject(stream, .streamClosed) }
-        guard stream.receiveWindow.take(head.length) else { return try reject(stream, .flowControl) }
+        guard stream.receiveWindow.recordReceived(head.length) else { return try reject(stream, .flowControl) }
         stream.isInputEnded = isLast
         if bytes.readableBytes > 0 { stream.handler?.received(bytes) }
         if isLast { endInput(of: stream) }

@@ -18,21 +18,24 @@ extension HTTP2Connection {
 
     /// Writes a frame header, and reserves room for the `length` bytes that the caller writes next.
     func beginFrame(_ type: HTTP2FrameType, flags: UInt8 = 0, stream: UInt32 = 0, length: Int) {
+        // A new buffer starts with the size of the last write, so that it rarely has to grow.
         let expected = output.writerIndex == 0 ? min(lastWriteBytes, settings.batchBytes) : 0
         output.reserveCapacity(minimumWritableBytes: max(expected, HTTP2FrameHead.bytes + length))
-        output.writeMultipleIntegers(UInt32(truncatingIfNeeded: length) << 8 | UInt32(type.rawValue), flags, stream)
+        let lengthAndType = (UInt32(truncatingIfNeeded: length) << 8) | UInt32(type.rawValue)
+        output.writeMultipleIntegers(lengthAndType, flags, stream)
         scheduleFlush()
     }
 
     func writeSettings() {
-        // MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE and MAX_HEADER_LIST_SIZE.
         let values: [(UInt16, Int)] = [
-            (3, settings.streamsMax), (4, settings.streamWindowBytes), (6, settings.headerBytesMax)
+            (HTTP2SettingID.maxConcurrentStreams, settings.streamsMax),
+            (HTTP2SettingID.initialWindowSize, settings.streamWindowBytes),
+            (HTTP2SettingID.maxHeaderListSize, settings.headerBytesMax)
         ]
-        beginFrame(.settings, length: values.count * 6)
+        beginFrame(.settings, length: values.count * HTTP2.settingBytes)
         for (name, value) in values { output.writeMultipleIntegers(name, UInt32(truncatingIfNeeded: value)) }
-        // The connection's window always starts at 65,535 bytes.
-        writeWindowUpdate(0, settings.connectionWindowBytes - 65_535)
+        // No setting changes the window of the connection (stream 0), so an update enlarges it.
+        writeWindowUpdate(0, settings.connectionWindowBytes - HTTP2.initialWindowBytes)
     }
 
     func writeReset(_ stream: UInt32, _ code: HTTP2Code) {
@@ -74,17 +77,17 @@ extension HTTP2Connection {
 
     private var hasRoom: Bool { isWritable && output.readableBytes < settings.batchBytes }
 
-    /// Writes a DATA frame. `write` adds `length` bytes, and returns how many of them the sender counts.
+    /// Writes a DATA frame. `write` adds `length` bytes, and returns how many of them to report to the `HTTP2Sender`.
     func writeData(_ stream: HTTP2Stream, length: Int, isLast: Bool, _ write: (inout ByteBuffer) -> Int) {
         beginFrame(.data, flags: isLast ? HTTP2Flag.endStream : 0, stream: stream.id, length: length)
         let payloadBytes = write(&output)
         sendWindow -= length
         stream.sendWindow -= length
         guard payloadBytes > 0, let sender = stream.sender else { return }
-        if let last = written.indices.last, written[last].sender === sender {
-            written[last].bytes += payloadBytes
+        if let last = pendingSenders.indices.last, pendingSenders[last].sender === sender {
+            pendingSenders[last].bytes += payloadBytes
         } else {
-            written.append((sender, payloadBytes))
+            pendingSenders.append((sender, payloadBytes))
         }
     }
 
@@ -98,31 +101,31 @@ extension HTTP2Connection {
         stream.outputEnded()
     }
 
-    /// Gives the stream a turn at the next flush, if it has waiting bytes and its own window is open.
-    func lineUp(_ stream: HTTP2Stream) {
-        guard !stream.isInLine, stream.waitingBytes > 0, stream.sendWindow > 0 else { return }
-        stream.isInLine = true
-        line.append(stream)
+    /// Queues the stream for the next flush, if it has waiting bytes and its own window is open.
+    func scheduleSending(_ stream: HTTP2Stream) {
+        guard !stream.isInSendQueue, stream.waitingBytes > 0, stream.sendWindow > 0 else { return }
+        stream.isInSendQueue = true
+        sendQueue.append(stream)
         scheduleFlush()
     }
 
     /// Fills the output up to one batch. Each stream writes one frame in turn, so that a large response does not delay
     /// the others.
     func writeWaitingBytes() {
-        while sendWindow > 0, hasRoom, let stream = line.popFirst() {
-            stream.isInLine = false
+        while sendWindow > 0, hasRoom, let stream = sendQueue.popFirst() {
+            stream.isInSendQueue = false
             let length = min(stream.waitingBytes, sendableBytes(of: stream))
             guard length > 0 else { continue }
             var isLast = false
             if case .data = stream.ending { isLast = length == stream.waitingBytes }
-            writeData(stream, length: length, isLast: isLast) { stream.waiting.take(length, &$0) }
+            writeData(stream, length: length, isLast: isLast) { stream.waiting.dequeue(length, &$0) }
             waitingBytes -= length
             stream.isStalling = false
             stream.handler?.sentWaitingBytes()
             if isLast {
                 stream.outputEnded()
             } else if stream.waitingBytes > 0 {
-                lineUp(stream)
+                scheduleSending(stream)
             } else if stream.ending != nil {
                 writeEnding(stream)
             }

@@ -20,13 +20,14 @@ package final class HTTP2Connection: ChannelDuplexHandler {
 
     var input: HTTP2InputState
     var peer = HTTP2PeerSettings()
-    var sendWindow = 65_535
+    /// The bytes that the client's flow-control window for the whole connection still allows.
+    var sendWindow = HTTP2.initialWindowBytes
     var encoder = HTTP2FieldEncoder()
     var output = ByteBuffer()
     /// The senders whose bytes are in `output`.
-    var written: [(sender: any HTTP2Sender, bytes: Int)] = []
+    var pendingSenders: [(sender: any HTTP2Sender, bytes: Int)] = []
     /// The streams that have waiting bytes and an open window. They take turns, one frame each.
-    var line = CircularBuffer<HTTP2Stream>(initialCapacity: 2)
+    var sendQueue = CircularBuffer<HTTP2Stream>(initialCapacity: 2)
     private(set) var isWritable = true
     /// The size of the last write, as an estimate for the next one.
     private(set) var lastWriteBytes = 0
@@ -36,11 +37,11 @@ package final class HTTP2Connection: ChannelDuplexHandler {
     private var unsentWrites = 0
     /// Whether a write waited at the last check for stalled streams, and the socket has taken none since.
     private var isStalling = false
-    private var isFlushComing = false
+    private var isFlushScheduled = false
     private var isOutputClosed = false
     private var isInputClosed = false
     /// Whether the socket is not being read, because the client does not read its responses.
-    private var hasHeldRead = false
+    private var isReadDeferred = false
 
     package init(_ settings: HTTP2ServerSettings, service: any HTTP2Service) {
         self.settings = settings
@@ -87,21 +88,22 @@ package final class HTTP2Connection: ChannelDuplexHandler {
 
     func remove(_ stream: HTTP2Stream) {
         streams[stream.id] = nil
-        // Closed streams leave the line at their turn, but a client without a window never gives them one.
-        if line.count > 2 * streams.count + 16 { line.removeAll { $0.connection == nil } }
+        // A closed stream normally leaves the queue at its turn. While the client's window is closed no turn comes, so
+        // the queue is cleaned once it consists mostly of closed streams.
+        if sendQueue.count > 2 * streams.count + 16 { sendQueue.removeAll { $0.connection == nil } }
         if streams.isEmpty { scheduleFlush() }
     }
 
     private func closeStreams() {
         (isInputClosed, isOutputClosed) = (true, true)
         for stream in streams.values.sorted(by: { $0.id < $1.id }) { stream.close() }
-        line.removeAll()
+        sendQueue.removeAll()
         dropOutput()
     }
 
     /// Resets each stream that has sent none of its waiting bytes since the previous call. Closes the connection if the
     /// socket has taken nothing in that time.
-    package func endStalled() {
+    package func resetStalledStreams() {
         if isStalling { return close() }
         isStalling = unsentWrites > 0
         for stream in Array(streams.values) where stream.waitingBytes > 0 {
@@ -112,7 +114,7 @@ package final class HTTP2Connection: ChannelDuplexHandler {
     // MARK: Reading
 
     package func read(context: ChannelHandlerContext) {
-        if isWritable { context.read() } else { hasHeldRead = true }
+        if isWritable { context.read() } else { isReadDeferred = true }
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -121,14 +123,16 @@ package final class HTTP2Connection: ChannelDuplexHandler {
         settings.onTraffic?(bytes.readableBytes, 0)
         input.bytes.append(bytes)
         // `channelReadComplete` follows, and flushes.
-        isFlushComing = true
-        do { while !isInputClosed, try receiveFrame() {} } catch {
-            let fault = error as? HTTP2ConnectionError ?? HTTP2ConnectionError(.internalError, "\(error)")
-            service.handle(.failed(fault))
-            sendGoAway(lastStream: input.lastStream, fault.code)
+        isFlushScheduled = true
+        do {
+            while !isInputClosed, try receiveFrame() {}
+        } catch {
+            let connectionError = error as? HTTP2ConnectionError ?? HTTP2ConnectionError(.internalError, "\(error)")
+            service.handle(.failed(connectionError))
+            sendGoAway(lastStream: input.lastStream, connectionError.code)
             close()
         }
-        input.bytes.letGo()
+        input.bytes.releaseIfEmpty()
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
@@ -140,43 +144,47 @@ package final class HTTP2Connection: ChannelDuplexHandler {
 
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         isWritable = context.channel.isWritable
-        if isWritable, !line.isEmpty { scheduleFlush() }
-        if isWritable, exchange(&hasHeldRead, with: false) { context.read() }
+        if isWritable, !sendQueue.isEmpty { scheduleFlush() }
+        if isWritable, isReadDeferred {
+            isReadDeferred = false
+            context.read()
+        }
         context.fireChannelWritabilityChanged()
     }
 
     /// Writes the output after the tasks that the event loop has queued, which may add to it.
     func scheduleFlush() {
-        guard !isFlushComing, let context else { return }
-        isFlushComing = true
+        guard !isFlushScheduled, let context else { return }
+        isFlushScheduled = true
         context.eventLoop.assumeIsolated().execute { self.flush() }
     }
 
     private func flush() {
-        isFlushComing = true
+        // Keeps the frames that are written here from scheduling another flush.
+        isFlushScheduled = true
         writeWaitingBytes()
-        isFlushComing = false
+        isFlushScheduled = false
         guard let context, !isOutputClosed else { return dropOutput() }
         guard output.readableBytes > 0, context.channel.isActive else { return reportIdle() }
         let bytes = exchange(&output, with: ByteBuffer())
-        let senders = exchange(&written, with: [])
+        let senders = exchange(&pendingSenders, with: [])
         lastWriteBytes = bytes.readableBytes
         settings.onTraffic?(0, bytes.readableBytes)
         unsentWrites += 1
-        let done = context.eventLoop.makePromise(of: Void.self)
-        done.futureResult.assumeIsolated().whenComplete { [self] _ in
+        let promise = context.eventLoop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenComplete { [self] _ in
             unsentWrites -= 1
             isStalling = false
             for (sender, bytes) in senders { sender.accepted(bytes) }
             reportIdle()
         }
-        context.writeAndFlush(wrapOutboundOut(bytes), promise: done)
-        if isWritable, sendWindow > 0, !line.isEmpty { scheduleFlush() }
+        context.writeAndFlush(wrapOutboundOut(bytes), promise: promise)
+        if isWritable, sendWindow > 0, !sendQueue.isEmpty { scheduleFlush() }
     }
 
     private func dropOutput() {
         output = ByteBuffer()
-        for (sender, bytes) in exchange(&written, with: []) { sender.accepted(bytes) }
+        for (sender, bytes) in exchange(&pendingSenders, with: []) { sender.accepted(bytes) }
     }
 
     private func reportIdle() {

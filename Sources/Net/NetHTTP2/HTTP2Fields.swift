@@ -14,26 +14,36 @@ package struct HTTP2FieldEncoder {
     /// Each entry counts this much besides its name and value (§4.1).
     private static let entryOverheadBytes = 32
 
+    // The first bits of a field say how it is encoded (§6).
+    /// Name and value are given by a table index.
+    private static let indexedPrefix: UInt8 = 0x80
+    /// The value follows as text, and the client adds the field to its table.
+    private static let addToTablePrefix: UInt8 = 0x40
+    /// The value follows as text, and the table stays unchanged.
+    private static let literalPrefix: UInt8 = 0
+    /// Sets the size of the dynamic table to 0.
+    private static let disableTable: UInt8 = 0x20
+
     /// The block that is being written.
     private(set) var block = ByteBuffer()
     /// The client's dynamic table, oldest entry first.
     private var table: [(name: String, value: String)] = []
     private var tableBytesLeft = tableBytesMax
-    private var isWithoutTable = false
+    private var isTableDisabled = false
 
     package init() {}
 
     /// Starts a block. A client that allows only a small table is told that none is used (§4.2).
     mutating func begin(hasSmallTable: Bool) {
         if block.capacity > HTTP2.frameBytesMax { block = ByteBuffer() } else { block.clear() }
-        guard hasSmallTable, !isWithoutTable else { return }
-        (isWithoutTable, table, tableBytesLeft) = (true, [], 0)
-        block.writeInteger(UInt8(0x20))
+        guard hasSmallTable, !isTableDisabled else { return }
+        (isTableDisabled, table, tableBytesLeft) = (true, [], 0)
+        block.writeInteger(Self.disableTable)
     }
 
     package mutating func add(status: Int) {
         // Entry 8 of the static table is `:status: 200`.
-        if status == 200 { writeNumber(8, prefix: 0x80, bits: 7) } else { add(":status", String(status)) }
+        if status == 200 { writeNumber(8, prefix: Self.indexedPrefix, bits: 7) } else { add(":status", String(status)) }
     }
 
     /// Adds a field that later blocks may repeat. The name must be in lower case.
@@ -44,7 +54,7 @@ package struct HTTP2FieldEncoder {
         for position in table.indices where table[position].name == name {
             nameIndex = Self.firstDynamicIndex + table.count - 1 - position
             if table[position].value.utf8.elementsEqual(value.utf8) {
-                return writeNumber(nameIndex, prefix: 0x80, bits: 7)
+                return writeNumber(nameIndex, prefix: Self.indexedPrefix, bits: 7)
             }
             valueCount += 1
         }
@@ -52,9 +62,9 @@ package struct HTTP2FieldEncoder {
         if valueCount < Self.valuesPerNameMax, size <= tableBytesLeft {
             table.append((name, value))
             tableBytesLeft -= size
-            writeNumber(nameIndex, prefix: 0x40, bits: 6)
+            writeNumber(nameIndex, prefix: Self.addToTablePrefix, bits: 6)
         } else {
-            writeNumber(nameIndex, prefix: 0, bits: 4)
+            writeNumber(nameIndex, prefix: Self.literalPrefix, bits: 4)
         }
         if nameIndex == 0 { writeText(name) }
         writeText(value)
@@ -62,7 +72,7 @@ package struct HTTP2FieldEncoder {
 
     /// Adds a field without using the table. The name must be in lower case.
     package mutating func addLiteral(_ name: String, _ value: String) {
-        block.writeInteger(UInt8(0))
+        block.writeInteger(Self.literalPrefix)
         writeText(name)
         writeText(value)
     }
@@ -75,25 +85,26 @@ package struct HTTP2FieldEncoder {
 
     /// Writes an integer (§5.1) that starts in the low `bits` of a byte whose high bits are `prefix`.
     private mutating func writeNumber(_ number: Int, prefix: UInt8, bits: Int) {
-        let limit = 1 << bits - 1
+        let limit = (1 << bits) - 1
         block.writeInteger(prefix | UInt8(truncatingIfNeeded: min(number, limit)))
         guard number >= limit else { return }
+        // The rest follows in groups of 7 bits, lowest first. The top bit says that another group follows.
         var rest = number - limit
-        while rest >= 128 {
-            block.writeInteger(UInt8(truncatingIfNeeded: rest & 127 | 128))
+        while rest >= 0x80 {
+            block.writeInteger(UInt8(truncatingIfNeeded: (rest & 0x7F) | 0x80))
             rest >>= 7
         }
         block.writeInteger(UInt8(truncatingIfNeeded: rest))
     }
 }
 
-/// Decodes the header blocks of one connection. A block of indexed fields only means the same until the table changes,
-/// so its result is cached.
+/// Decodes the header blocks of one connection. A block with only indexed fields keeps its meaning until the table
+/// changes, so its result is cached.
 struct HTTP2FieldDecoder {
-    private static let knownMax = 64
-    private static let knownBlockBytesMax = 64
+    private static let cacheEntriesMax = 64
+    private static let cachedBlockBytesMax = 64
     private var decoder: HPACKDecoder
-    private var known: [[UInt8]: HPACKHeaders] = [:]
+    private var cache: [[UInt8]: HPACKHeaders] = [:]
 
     init(headerBytesMax: Int) {
         decoder = HPACKDecoder(
@@ -101,16 +112,19 @@ struct HTTP2FieldDecoder {
     }
 
     mutating func decode(_ block: ByteBuffer) throws -> HPACKHeaders {
+        // A byte with its top bit set is a whole field, given by its table index. Any other block may change the table.
         let isIndexed =
-            block.readableBytes <= Self.knownBlockBytesMax && block.readableBytesView.allSatisfy { $0 >= 0x80 }
+            block.readableBytes <= Self.cachedBlockBytesMax && block.readableBytesView.allSatisfy { $0 >= 0x80 }
         let key = isIndexed ? Array(block.readableBytesView) : []
-        if isIndexed, let found = known[key] { return found }
+        if isIndexed, let cached = cache[key] { return cached }
         var block = block
         let fields: HPACKHeaders
-        do { fields = try decoder.decodeHeaders(from: &block) } catch {
+        do {
+            fields = try decoder.decodeHeaders(from: &block)
+        } catch {
             throw HTTP2ConnectionError(.compression, "\(error)")
         }
-        if !isIndexed { known = [:] } else if known.count < Self.knownMax { known[key] = fields }
+        if !isIndexed { cache = [:] } else if cache.count < Self.cacheEntriesMax { cache[key] = fields }
         return fields
     }
 }

@@ -10,34 +10,37 @@ package struct HTTP2Input {
     /// The memory that is held for the received bytes.
     package var capacity: Int { bytes.capacity }
 
-    package mutating func append(_ new: ByteBuffer) { bytes.takeIn(new) }
+    package mutating func append(_ new: ByteBuffer) { bytes.compactAndAppend(new) }
 
-    /// Releases an empty buffer, so that only parts of it that are still in use keep its memory.
-    package mutating func letGo() { if bytes.readableBytes == 0 { bytes = ByteBuffer() } }
+    /// Drops the buffer if all of it was read. Its memory is freed once no slice of it is in use.
+    package mutating func releaseIfEmpty() { if bytes.readableBytes == 0 { bytes = ByteBuffer() } }
 
     /// The header of the next frame; nil if it is incomplete.
     var head: HTTP2FrameHead? { HTTP2FrameHead(bytes) }
 
-    /// Consumes the next frame and returns its body of `length` bytes; nil if it is incomplete.
-    package mutating func body(_ length: Int) -> ByteBuffer? {
+    /// Consumes the next frame and returns its payload of `length` bytes; nil if it is incomplete.
+    package mutating func nextPayload(_ length: Int) -> ByteBuffer? {
         guard bytes.readableBytes >= HTTP2FrameHead.bytes + length else { return nil }
         bytes.moveReaderIndex(forwardBy: HTTP2FrameHead.bytes)
         return bytes.readSlice(length: length)
     }
 
-    /// Consumes the expected bytes and returns true. Returns false if more are needed, and nil if the input differs.
-    mutating func take(_ expected: [UInt8]) -> Bool? {
+    enum PrefaceMatch { case complete, incomplete, mismatch }
+
+    /// Compares the input with the client's connection preface, and consumes it once it is complete.
+    mutating func consumePreface() -> PrefaceMatch {
+        let expected = HTTP2.preface
         let count = min(expected.count, bytes.readableBytes)
-        guard bytes.readableBytesView.prefix(count).elementsEqual(expected.prefix(count)) else { return nil }
-        guard count == expected.count else { return false }
+        guard bytes.readableBytesView.prefix(count).elementsEqual(expected.prefix(count)) else { return .mismatch }
+        guard count == expected.count else { return .incomplete }
         bytes.moveReaderIndex(forwardBy: count)
-        return true
+        return .complete
     }
 }
 
 extension ByteBuffer {
-    /// Adds received bytes after the unread ones. Appending alone would keep all bytes that were ever read.
-    package mutating func takeIn(_ new: ByteBuffer) {
+    /// Discards the bytes that were read, and appends `new`. Appending alone would keep all bytes that were ever read.
+    package mutating func compactAndAppend(_ new: ByteBuffer) {
         guard readableBytes > 0 else { return self = new }
         discardReadBytes()
         writeImmutableBuffer(new)

@@ -27,11 +27,12 @@ package enum HTTP2BodyPart {
     }
 }
 
-/// Parts in order, taken in pieces of any length.
+/// A queue of body parts, from which any number of bytes can be removed at a time.
 package struct HTTP2SendQueue {
     /// Created on first use, because most responses never wait.
     private var parts: CircularBuffer<HTTP2BodyPart>?
-    private var sentOfFirst = 0
+    /// The number of bytes of the first part that were already dequeued.
+    private var firstPartOffset = 0
     /// The number of bytes that wait.
     package private(set) var count = 0
     /// The number of bytes that wait, without framing.
@@ -48,18 +49,18 @@ package struct HTTP2SendQueue {
     }
 
     /// Moves up to `length` bytes to the output. Returns how many of them are not framing.
-    package mutating func take(_ length: Int, _ output: inout ByteBuffer) -> Int {
-        var left = min(length, count)
-        count -= left
+    package mutating func dequeue(_ length: Int, _ output: inout ByteBuffer) -> Int {
+        var remaining = min(length, count)
+        count -= remaining
         var payload = 0
-        while left > 0, let part = parts?.first {
-            let size = min(left, part.count - sentOfFirst)
-            part.write(sentOfFirst..<sentOfFirst + size, to: &output)
-            left -= size
-            sentOfFirst += size
+        while remaining > 0, let part = parts?.first {
+            let size = min(remaining, part.count - firstPartOffset)
+            part.write(firstPartOffset..<(firstPartOffset + size), to: &output)
+            remaining -= size
+            firstPartOffset += size
             if !part.isFraming { payload += size }
-            guard sentOfFirst == part.count else { break }
-            sentOfFirst = 0
+            guard firstPartOffset == part.count else { break }
+            firstPartOffset = 0
             parts?.removeFirst()
         }
         payloadBytes -= payload

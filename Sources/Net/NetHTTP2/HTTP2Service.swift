@@ -36,7 +36,7 @@ package enum HTTP2Event {
     /// The connection was added to its channel. This is the first event.
     case began(HTTP2Connection, ChannelHandlerContext)
     /// The client has sent its preface and its settings.
-    case greeted
+    case handshakeCompleted
     /// The last open stream has closed, and the socket has taken all output.
     case idle
     case pingAnswered

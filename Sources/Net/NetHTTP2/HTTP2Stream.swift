@@ -8,6 +8,7 @@ package final class HTTP2Stream {
 
     /// How the response ends, once its waiting bytes are sent.
     enum Ending {
+        /// With the END_STREAM flag on a DATA frame.
         case data
         case trailers(Fields)
     }
@@ -16,6 +17,7 @@ package final class HTTP2Stream {
     /// The connection; nil once the stream has closed.
     package private(set) var connection: HTTP2Connection?
     package var handler: (any HTTP2StreamHandler)?
+    /// Is told when bytes of the response no longer take memory here.
     package var sender: (any HTTP2Sender)?
     /// Whether the client has sent the whole request.
     package internal(set) var isInputEnded = false
@@ -28,8 +30,8 @@ package final class HTTP2Stream {
     var heldBytes = 0
     var waiting = HTTP2SendQueue()
     var ending: Ending?
-    /// Whether the stream is in the connection's list of streams that can send.
-    var isInLine = false
+    /// Whether the stream is in the connection's `sendQueue`.
+    var isInSendQueue = false
     /// Whether bytes waited at the last check for stalled streams, and none were sent since.
     var isStalling = false
 
@@ -37,18 +39,18 @@ package final class HTTP2Stream {
         self.id = id
         self.connection = connection
         sendWindow = connection.peer.window
-        receiveWindow = HTTP2ReceiveWindow(open: connection.settings.streamWindowBytes)
+        receiveWindow = HTTP2ReceiveWindow(available: connection.settings.streamWindowBytes)
     }
 
     /// The bytes of the response that wait for a flow-control window or for the socket.
     package var waitingBytes: Int { waiting.count }
 
-    /// The connection while the response may still grow.
-    private var writable: HTTP2Connection? { isOutputEnded || ending != nil ? nil : connection }
+    /// The connection; nil once the response has been ended.
+    private var writableConnection: HTTP2Connection? { (isOutputEnded || ending != nil) ? nil : connection }
 
     /// Sends the response headers. With `isLast` the response has no body.
     package func sendHead(isLast: Bool = false, _ fields: Fields) {
-        guard let connection = writable else { return }
+        guard let connection = writableConnection else { return }
         connection.writeFields(id, isLast: isLast, fields)
         if isLast { outputEnded() }
     }
@@ -66,7 +68,7 @@ package final class HTTP2Stream {
     package func sendAtOnce(
         length: Int, payloadBytes: Int, isLast: Bool = false, _ write: (inout ByteBuffer) -> Void
     ) -> Bool {
-        guard let connection = writable, waiting.count == 0, length <= connection.sendableBytes(of: self) else {
+        guard let connection = writableConnection, waiting.count == 0, length <= connection.sendableBytes(of: self) else {
             return false
         }
         connection.writeData(self, length: length, isLast: isLast) { output in
@@ -79,18 +81,18 @@ package final class HTTP2Stream {
 
     /// Adds bytes of the body behind those that wait.
     package func enqueue(_ part: HTTP2BodyPart) {
-        guard let connection = writable else {
+        guard let connection = writableConnection else {
             if !part.isFraming { sender?.accepted(part.count) }
             return
         }
         waiting.append(part)
         connection.waitingBytes += part.count
-        connection.lineUp(self)
+        connection.scheduleSending(self)
     }
 
     /// Ends the response after its waiting bytes.
     package func end(trailers: Fields? = nil) {
-        guard let connection = writable else { return }
+        guard let connection = writableConnection else { return }
         ending = trailers.map { .trailers($0) } ?? .data
         if waiting.count == 0 { connection.writeEnding(self) }
     }
@@ -140,23 +142,23 @@ package final class HTTP2Stream {
 /// The flow-control window that the server gives to a client, for a stream or for the connection.
 struct HTTP2ReceiveWindow {
     /// The bytes that the client may still send.
-    private(set) var open: Int
+    private(set) var available: Int
     /// Bytes that the server has consumed and not yet returned to the client.
     private var consumed = 0
 
-    init(open: Int) { self.open = open }
+    init(available: Int) { self.available = available }
 
     /// Counts received bytes. Returns false if the client has exceeded the window.
-    mutating func take(_ bytes: Int) -> Bool {
-        open -= bytes
-        return open >= 0
+    mutating func recordReceived(_ bytes: Int) -> Bool {
+        available -= bytes
+        return available >= 0
     }
 
     /// Counts consumed bytes. Returns the size of a WINDOW_UPDATE when the update would at least double the window.
     mutating func refill(by bytes: Int) -> Int? {
         consumed += bytes
-        guard consumed > 0, consumed >= open else { return nil }
-        open += consumed
+        guard consumed > 0, consumed >= available else { return nil }
+        available += consumed
         return exchange(&consumed, with: 0)
     }
 }

@@ -2,7 +2,7 @@
 import API
 import Protobuf
 
-/// How a mount inside a container sees later mounts (`runtime.v1.MountPropagation`).
+/// Whether later mounts propagate between the host and the container (`runtime.v1.MountPropagation`).
 package enum MountPropagation: Int32, Sendable {
     case none = 0
     case hostToContainer = 1
@@ -30,19 +30,19 @@ package struct ContainerMount: Sendable, Equatable {
         self.isReadOnly = isReadOnly
     }
 
-    func write(_ w: inout ProtobufWriter) {
-        w.string(1, containerPath)
-        w.string(2, hostPath)
-        w.bool(3, isReadOnly)
-        w.bool(4, isRelabelled)
-        w.int32(5, propagation.rawValue)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.string(1, containerPath)
+        writer.string(2, hostPath)
+        writer.bool(3, isReadOnly)
+        writer.bool(4, isRelabelled)
+        writer.int32(5, propagation.rawValue)
         if let users {
-            w.message(6) { users.write(&$0) }
-            w.message(7) { users.write(&$0) }
+            writer.message(6) { users.write(&$0) }  // uidMappings
+            writer.message(7) { users.write(&$0) }  // gidMappings
         }
-        w.bool(8, isReadOnlyRecursively)
-        if !image.isEmpty { w.message(9) { $0.string(1, image) } }
-        w.string(10, imageSubPath)
+        writer.bool(8, isReadOnlyRecursively)
+        if !image.isEmpty { writer.message(9) { $0.string(1, image) } }
+        writer.string(10, imageSubPath)
     }
 }
 
@@ -54,7 +54,7 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var memoryLimitBytes: Int64 = 0
     package var oomScoreAdjust: Int64 = 0
     /// The CPUs that the container may use, such as `0-3,8`; empty leaves them unchanged.
-    package var processors = ""
+    package var cpuSet = ""
     /// The NUMA nodes from which the container gets memory, such as `0-1`; empty leaves them unchanged.
     package var memoryNodes = ""
     /// The huge page limits in bytes, by page size such as `2MB`.
@@ -65,21 +65,21 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     package var processesMax: Int64 = 0
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.int64(1, cpuPeriod)
-        w.int64(2, cpuQuota)
-        w.int64(3, cpuShares)
-        w.int64(4, memoryLimitBytes)
-        w.int64(5, oomScoreAdjust)
-        w.string(6, processors)
-        w.string(7, memoryNodes)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.int64(1, cpuPeriod)
+        writer.int64(2, cpuQuota)
+        writer.int64(3, cpuShares)
+        writer.int64(4, memoryLimitBytes)
+        writer.int64(5, oomScoreAdjust)
+        writer.string(6, cpuSet)
+        writer.string(7, memoryNodes)
         for (size, bytes) in hugePages.sorted(by: { $0.key < $1.key }) {
-            w.message(8) {
+            writer.message(8) {
                 $0.string(1, size)
                 $0.uint64(2, UInt64(max(0, bytes)))
             }
         }
-        w.stringMap(9, files)
+        writer.stringMap(9, files)
     }
 
     package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -94,7 +94,7 @@ package struct ContainerResources: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// `SELinuxOption`.
+/// An SELinux label (`runtime.v1.SELinuxOption`).
 package struct SELinuxLabel: Sendable, Equatable {
     package var user = ""
     package var role = ""
@@ -102,11 +102,11 @@ package struct SELinuxLabel: Sendable, Equatable {
     package var level = ""
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.string(1, user)
-        w.string(2, role)
-        w.string(3, type)
-        w.string(4, level)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.string(1, user)
+        writer.string(2, role)
+        writer.string(3, type)
+        writer.string(4, level)
     }
 }
 
@@ -131,30 +131,30 @@ package struct ContainerSecurity: Sendable, Equatable {
     package var seLinux: SELinuxLabel?
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
+    func write(_ writer: inout ProtobufWriter) {
         if !addedCapabilities.isEmpty || !droppedCapabilities.isEmpty {
-            w.message(1) {
+            writer.message(1) {
                 $0.strings(1, addedCapabilities)
                 $0.strings(2, droppedCapabilities)
             }
         }
-        w.bool(2, isPrivileged)
-        w.message(3) { namespaces.write(&$0) }
-        if let seLinux { w.message(4) { seLinux.write(&$0) } }
-        w.wrapped(5, runAsUser)
-        w.string(6, runAsUsername)
-        w.bool(7, isRootReadOnly)
-        w.packed(8, supplementalGroups)
-        w.bool(17, hasStrictGroups)
-        w.bool(11, noNewPrivileges)
-        w.wrapped(12, runAsGroup)
-        w.strings(13, maskedPaths)
-        w.strings(14, readOnlyPaths)
-        if let seccomp { w.message(15) { seccomp.write(&$0) } }
+        writer.bool(2, isPrivileged)
+        writer.message(3) { namespaces.write(&$0) }
+        if let seLinux { writer.message(4) { seLinux.write(&$0) } }
+        writer.wrapped(5, runAsUser)
+        writer.string(6, runAsUsername)
+        writer.bool(7, isRootReadOnly)
+        writer.packed(8, supplementalGroups)
+        writer.bool(17, hasStrictGroups)
+        writer.bool(11, noNewPrivileges)
+        writer.wrapped(12, runAsGroup)
+        writer.strings(13, maskedPaths)
+        writer.strings(14, readOnlyPaths)
+        if let seccomp { writer.message(15) { seccomp.write(&$0) } }
         if let appArmor {
             // Also send the deprecated profile name, which is all that older runtimes read.
-            w.string(9, appArmor.legacyName)
-            w.message(16) { appArmor.write(&$0) }
+            writer.string(9, appArmor.legacyName)
+            writer.message(16) { appArmor.write(&$0) }
         }
     }
 }
@@ -195,44 +195,44 @@ package struct ContainerConfig: Sendable, Equatable {
     package var stopSignal: Int32 = 0
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.message(1) {
+    func write(_ writer: inout ProtobufWriter) {
+        writer.message(1) {
             $0.string(1, name)
             $0.uint64(2, UInt64(attempt))
         }
-        w.message(2) {
+        writer.message(2) {
             $0.string(1, image)
             $0.string(18, imageName)
         }
-        w.strings(3, command)
-        w.strings(4, arguments)
-        w.string(5, workingDirectory)
+        writer.strings(3, command)
+        writer.strings(4, arguments)
+        writer.string(5, workingDirectory)
         for variable in environment {
-            w.message(6) {
+            writer.message(6) {
                 $0.string(1, variable.name)
                 $0.string(2, variable.value)
             }
         }
-        for mount in mounts { w.message(7) { mount.write(&$0) } }
+        for mount in mounts { writer.message(7) { mount.write(&$0) } }
         for device in devices {
-            w.message(8) {
+            writer.message(8) {
                 $0.string(1, device.container)
                 $0.string(2, device.host)
                 $0.string(3, device.permissions)
             }
         }
-        w.stringMap(9, labels)
-        w.stringMap(10, annotations)
-        w.string(11, logPath)
-        w.bool(12, stdin)
-        w.bool(13, stdinOnce)
-        w.bool(14, tty)
-        w.message(15) {
+        writer.stringMap(9, labels)
+        writer.stringMap(10, annotations)
+        writer.string(11, logPath)
+        writer.bool(12, stdin)
+        writer.bool(13, stdinOnce)
+        writer.bool(14, tty)
+        writer.message(15) {
             $0.message(1) { resources.write(&$0) }
             $0.message(2) { security.write(&$0) }
         }
-        for name in namedDevices { w.message(17) { $0.string(1, name) } }
-        w.int32(18, stopSignal)
+        for name in namedDevices { writer.message(17) { $0.string(1, name) } }
+        writer.int32(18, stopSignal)
     }
 
     package static func == (left: Self, right: Self) -> Bool { left.encoded == right.encoded }
@@ -298,7 +298,7 @@ package struct ContainerEntry: Sendable, Equatable, ProtobufMessage {
 /// `ContainerStatusResponse.status`. Times are nanoseconds since 1970.
 package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     package var id = ""
-    /// The runtime's name, which is not part of its answer.
+    /// The runtime's name, which is not part of its response.
     package var runtime = "containerd"
     package var name = ""
     package var attempt: UInt32 = 0
@@ -343,6 +343,7 @@ package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
         }
     }
 
+    /// Reads the fields from number 9 on.
     private mutating func readRest(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
         case 9: imageReference = try reader.string()
@@ -367,7 +368,7 @@ package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// `LinuxContainerUser`.
+/// The user and groups of a container's first process (`runtime.v1.LinuxContainerUser`).
 package struct ContainerUser: Sendable, Equatable, ProtobufMessage {
     package var user: Int64 = 0
     package var group: Int64 = 0

@@ -1,6 +1,16 @@
 // The protocol between the kubelet and a container runtime. `RuntimeClient` implements it with CRI v1, and tests have
 // fakes. Any call may fail, and none may be retried blindly: the pod's next sync decides what to do.
 
+/// The gRPC status codes that this module checks or produces.
+enum RuntimeErrorCode {
+    static let unknown = 2
+    static let deadlineExceeded = 4
+    static let notFound = 5
+    static let alreadyExists = 6
+    static let unimplemented = 12
+    static let internalError = 13
+}
+
 /// An error from the runtime, or from the connection to it. `code` is the gRPC status code.
 package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Int
@@ -12,9 +22,11 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
     }
 
     /// Whether the object was not found. cri-dockerd passes on Docker's message without the gRPC code.
-    package var isNotFound: Bool { code == 5 || (code == 2 && message.contains("No such container")) }
-    package var isDeadlineExceeded: Bool { code == 4 }
-    var isUnimplemented: Bool { code == 12 }
+    package var isNotFound: Bool {
+        code == RuntimeErrorCode.notFound || (code == RuntimeErrorCode.unknown && message.contains("No such container"))
+    }
+    package var isDeadlineExceeded: Bool { code == RuntimeErrorCode.deadlineExceeded }
+    var isUnimplemented: Bool { code == RuntimeErrorCode.unimplemented }
     package var description: String { message }
     /// The error as Kubernetes prints it in events.
     package var rpcDescription: String { "rpc error: code = \(Self.name(code)) desc = \(message)" }
@@ -33,9 +45,9 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
 package protocol ContainerRuntime: Sendable {
     func version() async throws(RuntimeError) -> RuntimeVersion
     func conditions() async throws(RuntimeError) -> [RuntimeCondition]
-    func abilities() async throws(RuntimeError) -> RuntimeAbilities
+    func abilities() async throws(RuntimeError) -> RuntimeCapabilities
     /// The runtime's cgroup driver; nil if the runtime does not report it.
-    func groupDriver() async throws(RuntimeError) -> GroupDriver?
+    func groupDriver() async throws(RuntimeError) -> CgroupDriver?
     /// Returns the sandbox's id. `handler` is the RuntimeClass's handler, "" for the default.
     func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String
     func stopSandbox(_ id: String) async throws(RuntimeError)

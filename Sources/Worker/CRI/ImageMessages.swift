@@ -1,4 +1,4 @@
-// CRI v1 messages about images, statistics and the runtime itself.
+// CRI v1 messages about images, statistics and the runtime itself. Field numbers are those of runtime.v1.
 import Protobuf
 
 /// An image that the runtime holds.
@@ -43,12 +43,12 @@ package struct RegistryCredentials: Sendable, Hashable {
     package var identityToken = ""
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.string(1, username)
-        w.string(2, password)
-        w.string(3, auth)
-        w.string(4, serverAddress)
-        w.string(5, identityToken)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.string(1, username)
+        writer.string(2, password)
+        writer.string(3, auth)
+        writer.string(4, serverAddress)
+        writer.string(5, identityToken)
     }
 }
 
@@ -73,15 +73,16 @@ extension RuntimeVersion {
     /// containerd mounts image volumes itself from version 2.1; with older versions the kubelet mounts a snapshot.
     /// cri-dockerd supports neither. Other runtimes are assumed to mount them.
     package var imageVolumes: ImageVolumes {
-        name == "docker" ? .none : (isFrom(2, 1) ? .byRuntime : .byKubelet)
+        if name == "docker" { return .none }
+        return isAtLeast(2, 1) ? .byRuntime : .byKubelet
     }
 
     /// Whether the runtime supports CDI devices. containerd does from 1.7 on, and cri-dockerd never. Without support, a
     /// runtime silently starts the container without its devices.
-    package var hasNamedDevices: Bool { name != "docker" && isFrom(1, 7) }
+    package var supportsCDIDevices: Bool { name != "docker" && isAtLeast(1, 7) }
 
     /// Whether this is containerd of at least this version. Always true for other runtimes.
-    private func isFrom(_ major: Int, _ minor: Int) -> Bool {
+    private func isAtLeast(_ major: Int, _ minor: Int) -> Bool {
         guard name == "containerd" else { return true }
         let numbers = version.drop { $0 == "v" }.split(separator: ".").prefix(2).map { Int($0) ?? 0 }
         return numbers.count == 2 && (numbers[0], numbers[1]) >= (major, minor)
@@ -148,13 +149,13 @@ package struct ContainerStats: Sendable, Equatable, ProtobufMessage {
         }
     }
 
-    /// The time stamp (field 1) and the first figure (field 2) of `CpuUsage` and `MemoryUsage`.
-    private static func usage(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> (Int64, Int64) {
+    /// The timestamp (field 1) and the main value (field 2) of `CpuUsage` and `MemoryUsage`.
+    private static func usage(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> (timestamp: Int64, value: Int64) {
         var reader = ProtobufReader(bytes)
-        var result: (Int64, Int64) = (0, 0)
+        var result: (timestamp: Int64, value: Int64) = (0, 0)
         while try reader.next() {
-            if reader.field == 1 { result.0 = try reader.int64() }
-            if reader.field == 2 { result.1 = try WrappedInt(proto: reader.slice()).value }
+            if reader.field == 1 { result.timestamp = try reader.int64() }
+            if reader.field == 2 { result.value = try WrappedInt(proto: reader.slice()).value }
         }
         return result
     }

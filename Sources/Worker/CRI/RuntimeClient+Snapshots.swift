@@ -32,11 +32,10 @@ private struct ImageDetails: ProtobufMessage {
 extension RuntimeClient {
     private static let service = "/containerd.services.snapshots.v1.Snapshots/"
     /// The label that keeps containerd's garbage collector from removing an unused snapshot.
-    private static let keptLabel = "containerd.io/gc.root"
-    private static let alreadyExists = 6
+    private static let gcRootLabel = "containerd.io/gc.root"
 
     package func viewImage(_ reference: String, key: String) async throws(RuntimeError) -> [SnapshotMount] {
-        let layers = try await layers(of: reference)
+        let parentSnapshot = try await chainID(of: reference)
         let snapshotter = try await snapshotter()
         func mounts(_ method: String, parent: String) async throws(RuntimeError) -> [SnapshotMount] {
             var request = ProtobufWriter()
@@ -44,17 +43,17 @@ extension RuntimeClient {
             request.string(2, key)
             if !parent.isEmpty {
                 request.string(3, parent)
-                request.stringMap(4, [Self.keptLabel: "tern"])
+                request.stringMap(4, [Self.gcRootLabel: "tern"])
             }
-            let answer: RepeatedMessage<SnapshotMount> = try decode(
+            let response: RepeatedMessage<SnapshotMount> = try decode(
                 try await call(Self.service + method, request.bytes, Self.callSeconds))
-            return answer.values
+            return response.values
         }
         do throws(RuntimeError) {
-            return try await mounts("View", parent: layers)
+            return try await mounts("View", parent: parentSnapshot)
         } catch {
             // Reuse the snapshot if an earlier attempt or a previous kubelet process has already created it.
-            guard error.code == Self.alreadyExists else { throw error }
+            guard error.code == RuntimeErrorCode.alreadyExists else { throw error }
             return try await mounts("Mounts", parent: "")
         }
     }
@@ -67,26 +66,26 @@ extension RuntimeClient {
     }
 
     /// Returns the image's chain ID, the name of the snapshot that holds its unpacked layers.
-    private func layers(of reference: String) async throws(RuntimeError) -> String {
-        let answer: ImageDetails = try decode(
+    private func chainID(of reference: String) async throws(RuntimeError) -> String {
+        let response: ImageDetails = try decode(
             try await unary("ImageStatus", service: "ImageService") {
                 $0.message(1) { $0.string(1, reference) }
-                $0.bool(2, true)
+                $0.bool(2, true)  // verbose
             })
         do throws(JSONError) {
-            let details = try JSON.parse(Array((answer.details["info"] ?? "{}").utf8))
+            let details = try JSON.parse(Array((response.details["info"] ?? "{}").utf8))
             if let chain = details["chainID"]?.string?.nonEmpty { return chain }
         } catch {
-            throw RuntimeError(code: 13, message: "details of image \(reference): \(error)")
+            throw RuntimeError(code: RuntimeErrorCode.internalError, message: "details of image \(reference): \(error)")
         }
-        throw RuntimeError(code: 12, message: "the runtime does not say where the files of image \(reference) are")
+        throw RuntimeError(code: RuntimeErrorCode.unimplemented, message: "the runtime reports no chain ID for image \(reference)")
     }
 
     /// The snapshotter's name, taken from its directory: `.../io.containerd.snapshotter.v1.overlayfs`.
     private func snapshotter() async throws(RuntimeError) -> String {
-        let place = try await imageFilesystems().first?.mountpoint ?? ""
+        let mountpoint = try await imageFilesystems().first?.mountpoint ?? ""
         let prefix = "io.containerd.snapshotter.v1."
-        let folder = place.split(separator: "/").last ?? ""
+        let folder = mountpoint.split(separator: "/").last ?? ""
         return folder.hasPrefix(prefix) ? String(folder.dropFirst(prefix.count)) : "overlayfs"
     }
 }

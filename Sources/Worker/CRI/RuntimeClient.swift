@@ -1,5 +1,6 @@
 // The CRI v1 client, with one short method per gRPC call. The transport is a closure, so this file has no socket code;
-// `RuntimeClient.connect` in `RuntimeConnection.swift` provides the real one.
+// `RuntimeClient.connect` in `RuntimeConnection.swift` provides the real one. The numbers passed to the writer
+// are the protobuf field numbers of `runtime.v1`.
 import Protobuf
 
 /// A container runtime behind a CRI v1 socket.
@@ -20,6 +21,7 @@ package struct RuntimeClient: ContainerRuntime {
 
     package init(call: @escaping Call) { self.call = call }
 
+    /// Calls a CRI method with the request that `body` writes, and returns the response's bytes.
     func unary(
         _ method: String, service: String = "RuntimeService", seconds: Int64 = callSeconds,
         _ body: (inout ProtobufWriter) -> Void = { _ in }
@@ -31,7 +33,7 @@ package struct RuntimeClient: ContainerRuntime {
 
     func decode<Message: ProtobufMessage>(_ bytes: [UInt8]) throws(RuntimeError) -> Message {
         do { return try Message(proto: bytes) } catch {
-            throw RuntimeError(code: 13, message: "runtime's answer: \(error.message)")
+            throw RuntimeError(code: RuntimeErrorCode.internalError, message: "cannot decode the runtime's response: \(error.message)")
         }
     }
 
@@ -40,19 +42,19 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func conditions() async throws(RuntimeError) -> [RuntimeCondition] {
-        let answer: SingleMessage<RepeatedMessage<RuntimeCondition>> = try decode(try await unary("Status"))
-        return answer.value?.values ?? []
+        let response: SingleMessage<RepeatedMessage<RuntimeCondition>> = try decode(try await unary("Status"))
+        return response.value?.values ?? []
     }
 
-    package func abilities() async throws(RuntimeError) -> RuntimeAbilities { try decode(try await unary("Status")) }
+    package func abilities() async throws(RuntimeError) -> RuntimeCapabilities { try decode(try await unary("Status")) }
 
     package func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
-        let bytes = try await unary("RunPodSandbox", seconds: 240) {
+        let bytes = try await unary("RunPodSandbox", seconds: 2 * Self.callSeconds) {
             $0.message(1) { config.write(&$0) }
             $0.string(2, handler)
         }
-        let answer: SingleString = try decode(bytes)
-        return answer.value
+        let response: SingleString = try decode(bytes)
+        return response.value
     }
 
     package func stopSandbox(_ id: String) async throws(RuntimeError) {
@@ -63,14 +65,14 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus {
-        let answer: SingleMessage<SandboxStatus> = try decode(try await unary("PodSandboxStatus") { $0.string(1, id) })
-        guard let status = answer.value else { throw RuntimeError(code: 5, message: "sandbox \(id) has no status") }
+        let response: SingleMessage<SandboxStatus> = try decode(try await unary("PodSandboxStatus") { $0.string(1, id) })
+        guard let status = response.value else { throw RuntimeError(code: RuntimeErrorCode.notFound, message: "sandbox \(id) has no status") }
         return status
     }
 
     package func sandboxes() async throws(RuntimeError) -> [Sandbox] {
-        let answer: RepeatedMessage<Sandbox> = try decode(try await unary("ListPodSandbox"))
-        return answer.values
+        let response: RepeatedMessage<Sandbox> = try decode(try await unary("ListPodSandbox"))
+        return response.values
     }
 
     package func createContainer(
@@ -81,8 +83,8 @@ package struct RuntimeClient: ContainerRuntime {
             $0.message(2) { config.write(&$0) }
             $0.message(3) { sandbox.write(&$0) }
         }
-        let answer: SingleString = try decode(bytes)
-        return answer.value
+        let response: SingleString = try decode(bytes)
+        return response.value
     }
 
     package func startContainer(_ id: String) async throws(RuntimeError) {
@@ -103,19 +105,19 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func containers() async throws(RuntimeError) -> [ContainerEntry] {
-        let answer: RepeatedMessage<ContainerEntry> = try decode(try await unary("ListContainers"))
-        return answer.values
+        let response: RepeatedMessage<ContainerEntry> = try decode(try await unary("ListContainers"))
+        return response.values
     }
 
     package func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus {
-        let answer: SingleMessage<ContainerStatus> = try decode(try await unary("ContainerStatus") { $0.string(1, id) })
-        guard let status = answer.value else { throw RuntimeError(code: 5, message: "container \(id) has no status") }
+        let response: SingleMessage<ContainerStatus> = try decode(try await unary("ContainerStatus") { $0.string(1, id) })
+        guard let status = response.value else { throw RuntimeError(code: RuntimeErrorCode.notFound, message: "container \(id) has no status") }
         return status
     }
 
     package func containerStats() async throws(RuntimeError) -> [ContainerStats] {
-        let answer: RepeatedMessage<ContainerStats> = try decode(try await unary("ListContainerStats"))
-        return answer.values
+        let response: RepeatedMessage<ContainerStats> = try decode(try await unary("ListContainerStats"))
+        return response.values
     }
 
     package func updateResources(_ id: String, _ resources: ContainerResources) async throws(RuntimeError) {
@@ -154,9 +156,9 @@ package struct RuntimeClient: ContainerRuntime {
     ) async throws(RuntimeError)
         -> ExecResult
     {
-        let bytes = try await unary(
-            "ExecSync", seconds: timeoutSeconds > 0 ? timeoutSeconds &+ 10 : Self.unlimitedSeconds
-        ) {
+        // The call gets 10 seconds more than the command, so that the runtime reports the timeout itself.
+        let callTimeout = timeoutSeconds > 0 ? timeoutSeconds &+ 10 : Self.unlimitedSeconds
+        let bytes = try await unary("ExecSync", seconds: callTimeout) {
             $0.string(1, id)
             $0.strings(2, command)
             $0.int64(3, timeoutSeconds)
@@ -198,21 +200,21 @@ package struct RuntimeClient: ContainerRuntime {
     /// The URL of a session on the runtime's streaming server. cri-dockerd omits the scheme:
     /// `//127.0.0.1:40000/cri/exec/...`.
     private func sessionURL(_ bytes: [UInt8]) throws(RuntimeError) -> String {
-        let answer: SingleString = try decode(bytes)
-        return answer.value.hasPrefix("//") ? "http:\(answer.value)" : answer.value
+        let response: SingleString = try decode(bytes)
+        return response.value.hasPrefix("//") ? "http:\(response.value)" : response.value
     }
 
     package func images() async throws(RuntimeError) -> [Image] {
-        let answer: RepeatedMessage<Image> = try decode(try await unary("ListImages", service: "ImageService"))
-        return answer.values
+        let response: RepeatedMessage<Image> = try decode(try await unary("ListImages", service: "ImageService"))
+        return response.values
     }
 
     package func image(_ reference: String) async throws(RuntimeError) -> Image? {
         let bytes = try await unary("ImageStatus", service: "ImageService") {
             $0.message(1) { $0.string(1, reference) }
         }
-        let answer: SingleMessage<Image> = try decode(bytes)
-        return answer.value
+        let response: SingleMessage<Image> = try decode(bytes)
+        return response.value
     }
 
     package func pullImage(
@@ -230,8 +232,8 @@ package struct RuntimeClient: ContainerRuntime {
             let advice = "a pull may take \(Self.pullSeconds) s at most; load a slower image with 'tern image load'"
             throw RuntimeError(code: error.code, message: "\(error.message) (\(advice))")
         }
-        let answer: SingleString = try decode(bytes)
-        return answer.value
+        let response: SingleString = try decode(bytes)
+        return response.value
     }
 
     package func removeImage(_ reference: String) async throws(RuntimeError) {
@@ -239,8 +241,8 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func imageFilesystems() async throws(RuntimeError) -> [FilesystemUsage] {
-        let answer: RepeatedMessage<FilesystemUsage> = try decode(
+        let response: RepeatedMessage<FilesystemUsage> = try decode(
             try await unary("ImageFsInfo", service: "ImageService"))
-        return answer.values
+        return response.values
     }
 }

@@ -8,7 +8,7 @@ import Protobuf
 package struct RuntimeEvents: Sendable {
     private static let path = "/containerd.services.events.v1.Events/Subscribe"
     private static let filters = ["topic==\"/tasks/exit\"", "topic==\"/tasks/oom\""]
-    private static let retryEvery: Duration = .seconds(10)
+    private static let retryInterval: Duration = .seconds(10)
 
     private let channel: GRPCChannel
     private let logger: Logger
@@ -18,8 +18,8 @@ package struct RuntimeEvents: Sendable {
         self.logger = logger
     }
 
-    /// Calls `hint` after each event, until the task is cancelled.
-    package func run(_ hint: @Sendable () -> Void) async {
+    /// Calls `onEvent` after each event, until the task is cancelled.
+    package func run(_ onEvent: @Sendable () -> Void) async {
         var request = ProtobufWriter()
         request.strings(1, Self.filters)
         while !Task.isCancelled {
@@ -27,13 +27,13 @@ package struct RuntimeEvents: Sendable {
                 let call = try await channel.serverStream(Self.path, request.bytes)
                 while try await call.next() != nil {
                     if Task.isCancelled { return call.cancel() }
-                    hint()
+                    onEvent()
                 }
             } catch {
                 if error.code == .unimplemented { return }
-                logger.debug("no events of the runtime", metadata: ["error": "\(error)"])
+                logger.debug("cannot subscribe to the runtime's events", metadata: ["error": "\(error)"])
             }
-            do { try await Task.sleep(for: Self.retryEvery) } catch { return }
+            do { try await Task.sleep(for: Self.retryInterval) } catch { return }
         }
     }
 }

@@ -19,16 +19,16 @@ package struct NamespaceOptions: Sendable, Equatable {
     package var users: UserRange?
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.int32(1, network.rawValue)
-        w.int32(2, pid.rawValue)
-        w.int32(3, ipc.rawValue)
-        w.string(4, targetID)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.int32(1, network.rawValue)
+        writer.int32(2, pid.rawValue)
+        writer.int32(3, ipc.rawValue)
+        writer.string(4, targetID)
         guard let users else { return }
-        w.message(5) {
+        writer.message(5) {
             $0.int32(1, NamespaceMode.pod.rawValue)
-            $0.message(2) { users.write(&$0) }
-            $0.message(3) { users.write(&$0) }
+            $0.message(2) { users.write(&$0) }  // uids
+            $0.message(3) { users.write(&$0) }  // gids
         }
     }
 }
@@ -43,9 +43,9 @@ package struct UserRange: Sendable, Hashable {
 
 extension UserRange {
     /// Encodes the range as an `IDMapping`.
-    func write(_ w: inout ProtobufWriter) {
-        w.uint64(1, UInt64(first))
-        w.uint64(3, UInt64(Self.count))
+    func write(_ writer: inout ProtobufWriter) {
+        writer.uint64(1, UInt64(first))
+        writer.uint64(3, UInt64(Self.count))
     }
 }
 
@@ -63,9 +63,9 @@ package struct SecurityProfile: Sendable, Equatable {
         self.localhost = localhost
     }
 
-    func write(_ w: inout ProtobufWriter) {
-        w.int32(1, kind.rawValue)
-        w.string(2, localhost)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.int32(1, kind.rawValue)
+        writer.string(2, localhost)
     }
 
     /// The profile in the deprecated string form.
@@ -101,11 +101,11 @@ package struct PortMapping: Sendable, Equatable {
     package var hostIP = ""
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.int32(1, transport.rawValue)
-        w.int32(2, containerPort)
-        w.int32(3, hostPort)
-        w.string(4, hostIP)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.int32(1, transport.rawValue)
+        writer.int32(2, containerPort)
+        writer.int32(3, hostPort)
+        writer.string(4, hostIP)
     }
 }
 
@@ -120,15 +120,15 @@ package struct SandboxSecurity: Sendable, Equatable {
     package var seLinux: SELinuxLabel?
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.message(1) { namespaces.write(&$0) }
-        if let seLinux { w.message(2) { seLinux.write(&$0) } }
-        w.wrapped(3, runAsUser)
-        w.packed(5, supplementalGroups)
-        w.bool(11, hasStrictGroups)
-        w.bool(6, isPrivileged)
-        w.wrapped(8, runAsGroup)
-        if let seccomp { w.message(9) { seccomp.write(&$0) } }
+    func write(_ writer: inout ProtobufWriter) {
+        writer.message(1) { namespaces.write(&$0) }
+        if let seLinux { writer.message(2) { seLinux.write(&$0) } }
+        writer.wrapped(3, runAsUser)
+        writer.packed(5, supplementalGroups)
+        writer.bool(11, hasStrictGroups)
+        writer.bool(6, isPrivileged)
+        writer.wrapped(8, runAsGroup)
+        if let seccomp { writer.message(9) { seccomp.write(&$0) } }
     }
 }
 
@@ -140,11 +140,11 @@ package struct SandboxMetadata: Sendable, Equatable, ProtobufMessage {
     package var attempt: UInt32 = 0
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.string(1, name)
-        w.string(2, uid)
-        w.string(3, namespace)
-        w.uint64(4, UInt64(attempt))
+    func write(_ writer: inout ProtobufWriter) {
+        writer.string(1, name)
+        writer.string(2, uid)
+        writer.string(3, namespace)
+        writer.uint64(4, UInt64(attempt))
     }
 
     package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
@@ -176,21 +176,21 @@ package struct SandboxConfig: Sendable, Equatable {
     package var resources: ContainerResources?
     package init() {}
 
-    func write(_ w: inout ProtobufWriter) {
-        w.message(1) { metadata.write(&$0) }
-        w.string(2, hostname)
-        w.string(3, logDirectory)
+    func write(_ writer: inout ProtobufWriter) {
+        writer.message(1) { metadata.write(&$0) }
+        writer.string(2, hostname)
+        writer.string(3, logDirectory)
         if let dns {
-            w.message(4) {
+            writer.message(4) {
                 $0.strings(1, dns.servers)
                 $0.strings(2, dns.searches)
                 $0.strings(3, dns.options)
             }
         }
-        for port in ports { w.message(5) { port.write(&$0) } }
-        w.stringMap(6, labels)
-        w.stringMap(7, annotations)
-        w.message(8) {
+        for port in ports { writer.message(5) { port.write(&$0) } }
+        writer.stringMap(6, labels)
+        writer.stringMap(7, annotations)
+        writer.message(8) {
             $0.string(1, cgroupParent)
             $0.message(2) { security.write(&$0) }
             $0.stringMap(3, sysctls)
@@ -248,8 +248,8 @@ struct SandboxAddresses: ProtobufMessage {
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
         case 1:
-            let main = try reader.string()
-            if !main.isEmpty { ips.insert(main, at: 0) }
+            let primary = try reader.string()
+            if !primary.isEmpty { ips.insert(primary, at: 0) }
         case 2: ips.append(try SingleString(proto: reader.slice()).value)
         default: break
         }

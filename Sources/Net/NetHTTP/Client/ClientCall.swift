@@ -13,67 +13,69 @@ package final class ClientCall: Sendable {
         var deadline: Scheduled<Void>?
         var attempts = 0
         var hasUploadBegun = false
-        var isOver = false
+        var hasFailed = false
     }
 
     let request: HTTPClientRequest
     let headers: [(String, String)]
+    /// The buffer for the response body.
     let body: BodyBuffer
     /// Whether the deadline also covers the response body, and not only the head.
-    private let isWhole: Bool
+    private let deadlineCoversBody: Bool
     private let state = Mutex(State())
 
     static let attemptsMax = 3
 
-    package init(_ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, isWhole: Bool) {
+    package init(_ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, deadlineCoversBody: Bool) {
         self.request = request
         self.headers = headers
-        self.isWhole = isWhole
+        self.deadlineCoversBody = deadlineCoversBody
         body = BodyBuffer(bytesMax: bufferBytesMax)
     }
 
-    var isOver: Bool { state.withLock { $0.isOver } }
+    /// Whether the call failed before its response began.
+    var hasFailed: Bool { state.withLock { $0.hasFailed } }
 
     func wait(_ continuation: CheckedContinuation<Outcome, Never>) {
-        let now = state.withLock { state -> Outcome? in
+        let existingOutcome = state.withLock { state -> Outcome? in
             if state.outcome == nil { state.continuation = continuation }
             return state.outcome
         }
-        if let now { continuation.resume(returning: now) }
+        if let existingOutcome { continuation.resume(returning: existingOutcome) }
     }
 
     func setDeadline(_ task: Scheduled<Void>) {
-        let isLate = state.withLock { state -> Bool in
-            if !state.isOver { state.deadline = task }
-            return state.isOver
+        let hasAlreadyFailed = state.withLock { state -> Bool in
+            if !state.hasFailed { state.deadline = task }
+            return state.hasFailed
         }
-        if isLate { task.cancel() }
+        if hasAlreadyFailed { task.cancel() }
     }
 
     func received(status: Int, headers: HTTPHeaders, version: Int) {
         let stream = HTTPClientStream(status: status, headers: headers, version: version, body: HTTPBodyStream(body))
-        settle(.success(stream), endsDeadline: !isWhole)
+        resumeCaller(.success(stream), cancelsDeadline: !deadlineCoversBody)
     }
 
-    /// The body is complete, or was aborted.
+    /// Records that the response body is complete, or that the request failed.
     func ended(_ outcome: Result<Void, HTTPClientError>) {
         body.finish(outcome)
-        if case .failure(let error) = outcome { settle(.failure(error), endsDeadline: true) }
-        endDeadline()
+        if case .failure(let error) = outcome { resumeCaller(.failure(error), cancelsDeadline: true) }
+        cancelDeadline()
     }
 
-    /// Gives up: the caller's task was cancelled, the deadline passed, or the client was shut down.
+    /// Aborts the call: the caller's task was cancelled, the deadline passed, or the client was shut down.
     func fail(_ error: HTTPClientError) {
-        settle(.failure(error), endsDeadline: true)
+        resumeCaller(.failure(error), cancelsDeadline: true)
         body.cancel(error)
-        endDeadline()
+        cancelDeadline()
     }
 
     /// True when another attempt may be made after a failure before the response head.
     func mayRetry(wasSent: Bool) -> Bool {
         let isIdempotent = request.method == "GET" || request.method == "HEAD"
         return state.withLock { state in
-            guard state.outcome == nil, !state.isOver, !state.hasUploadBegun, state.attempts < Self.attemptsMax else {
+            guard state.outcome == nil, !state.hasFailed, !state.hasUploadBegun, state.attempts < Self.attemptsMax else {
                 return false
             }
             return !wasSent || isIdempotent
@@ -81,10 +83,10 @@ package final class ClientCall: Sendable {
     }
 
     /// Sends the streamed body piece by piece; the next piece is taken when the connection has accepted the last one.
-    /// `send` gets nil at the end; `broken` is called when the body does not arrive whole.
+    /// `send` gets nil at the end; `onFailure` is called when the body does not arrive whole.
     func upload(
         _ stream: HTTPBodyStream, send: @escaping @Sendable (ByteBuffer?) -> EventLoopFuture<Void>,
-        broken: @escaping @Sendable () -> Void
+        onFailure: @escaping @Sendable () -> Void
     ) {
         state.withLock { $0.hasUploadBegun = true }
         Task {
@@ -92,28 +94,29 @@ package final class ClientCall: Sendable {
                 while let piece = try await stream.next() { try await send(piece).get() }
                 try await send(nil).get()
             } catch {
-                broken()
+                onFailure()
             }
         }
     }
 
     func countAttempt() { state.withLock { $0.attempts += 1 } }
 
-    private func settle(_ outcome: Outcome, endsDeadline: Bool) {
+    /// Resumes the caller with the response head or an error. Only the first call counts.
+    private func resumeCaller(_ outcome: Outcome, cancelsDeadline: Bool) {
         let continuation = state.withLock { state -> CheckedContinuation<Outcome, Never>? in
             guard state.outcome == nil else { return nil }
             state.outcome = outcome
-            if case .failure = outcome { state.isOver = true }
+            if case .failure = outcome { state.hasFailed = true }
             defer { state.continuation = nil }
             return state.continuation
         }
-        if endsDeadline { endDeadline() }
+        if cancelsDeadline { cancelDeadline() }
         continuation?.resume(returning: outcome)
         // Drops this reference to the stream, so that the request is cancelled if the caller drops the body.
         if case .success = outcome { state.withLock { $0.outcome = .failure(.closed("already answered")) } }
     }
 
-    private func endDeadline() {
+    private func cancelDeadline() {
         let task = state.withLock { state -> Scheduled<Void>? in
             defer { state.deadline = nil }
             return state.deadline

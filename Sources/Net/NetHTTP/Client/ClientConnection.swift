@@ -3,7 +3,7 @@
 // return the call to the pool, never drop it.
 import NIOCore
 
-/// A pooled connection as the pool sees it.
+/// The pool's handle to one connection.
 package protocol ClientConnection: AnyObject, Sendable {
     /// Sends the call's request, or returns the call to the owner with `failed`. May be called from any thread.
     func execute(_ call: ClientCall)
@@ -12,12 +12,12 @@ package protocol ClientConnection: AnyObject, Sendable {
 
 /// Receives a connection's events, on any thread. The connection retains its owner.
 package protocol ClientConnectionOwner: AnyObject, Sendable {
-    /// One call is done and the connection can take another.
+    /// Reports that a call is done and the connection can take another.
     func released(_ connection: any ClientConnection)
-    /// The connection takes no more calls.
+    /// Reports that the connection accepts no more calls.
     func retired(_ connection: any ClientConnection)
     /// Reports how many HTTP/2 streams the peer allows.
-    func learned(_ connection: any ClientConnection, streamsMax: Int)
-    /// The call could not be completed before its response began.
+    func updateStreamLimit(_ connection: any ClientConnection, streamsMax: Int)
+    /// Returns a call that failed before its response began. `wasSent` is false if the server cannot have seen it.
     func failed(_ call: ClientCall, _ error: HTTPClientError, wasSent: Bool)
 }

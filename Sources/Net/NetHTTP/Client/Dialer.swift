@@ -13,25 +13,25 @@ struct DialKey: Hashable, Sendable {
     /// Offer HTTP/1.1 only.
     let http1Only: Bool
     /// The generation of the client's TLS identity, so that requests after a change use connections with the new one.
-    private let identity: Int
+    private let identityGeneration: Int
 
     init(endpoint: HTTPEndpoint, tls: ClientTLS?, http1Only: Bool) {
         self.endpoint = endpoint
         self.tls = tls
         self.http1Only = http1Only
-        identity = tls?.changes ?? 0
+        identityGeneration = tls?.changes ?? 0
     }
 
     static func == (a: DialKey, b: DialKey) -> Bool {
         a.endpoint == b.endpoint && a.tls === b.tls && a.http1Only == b.http1Only
-            && a.identity == b.identity
+            && a.identityGeneration == b.identityGeneration
     }
 
     func hash(into hasher: inout Hasher) {
         hasher.combine(endpoint)
         hasher.combine(tls.map { ObjectIdentifier($0) })
         hasher.combine(http1Only)
-        hasher.combine(identity)
+        hasher.combine(identityGeneration)
     }
 }
 
@@ -52,21 +52,21 @@ struct Dialer: Sendable {
             .channelOption(.tcpOption(.tcp_nodelay), value: key.endpoint.unixPath == nil ? 1 : 0)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try prepare(channel, key, handshake, configure)
+                    try setUpPipeline(channel, key, handshake, configure)
                 }
             }
-        let connecting = connect(
-            key.endpoint.unixPath == nil ? bootstrap : unixBootstrap(loop, key, handshake, configure), key.endpoint)
+        let isTCP = key.endpoint.unixPath == nil
+        let connecting = connect(isTCP ? bootstrap : unixBootstrap(loop, key, handshake, configure), key.endpoint)
         connecting.whenComplete { result in
             switch result {
             case .failure(let error):
                 handshake.fail(error)
                 let proxy = key.endpoint.proxy.map { "proxy \($0)" }
                 let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
-                completion(.failure(.connect("\(target): \(brief(error))", errno: errnoCode(of: error))))
+                completion(.failure(.connect("\(target): \(shortMessage(error))", errno: errnoCode(of: error))))
             case .success(let channel):
                 SocketKeepAlive.enable(on: channel)
-                finish(channel, handshake, key, completion)
+                awaitHandshake(channel, handshake, key, completion)
             }
         }
     }
@@ -77,30 +77,30 @@ struct Dialer: Sendable {
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
     ) -> ClientBootstrap {
         ClientBootstrap(group: loop).connectTimeout(timeout).channelInitializer { channel in
-            channel.eventLoop.makeCompletedFuture { try prepare(channel, key, handshake, configure) }
+            channel.eventLoop.makeCompletedFuture { try setUpPipeline(channel, key, handshake, configure) }
         }
     }
 
     private func connect(_ bootstrap: ClientBootstrap, _ endpoint: HTTPEndpoint) -> EventLoopFuture<any Channel> {
         if let path = endpoint.unixPath { return bootstrap.connect(unixDomainSocketPath: path) }
-        let (host, port) = endpoint.dialled
+        let (host, port) = endpoint.dialAddress
         return bootstrap.connect(host: host, port: port)
     }
 
     /// Sets up a new channel. With a relay, TLS to the relay (if any) and the tunnel come first, and the rest of the
     /// pipeline runs inside the tunnel.
-    private func prepare(
+    private func setUpPipeline(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
     ) throws {
         guard let route = key.endpoint.via, let relay = route.relay else {
-            return try secure(channel, key, handshake, configure)
+            return try setUpTLS(channel, key, handshake, configure)
         }
         let openTunnel: @Sendable (any Channel) throws -> Void = { channel in
             let tunnel = TunnelHandler(target: route.authority, authorization: relay.authorization) { outcome in
                 do {
                     try outcome.get()
-                    try secure(channel, key, handshake, configure)
+                    try setUpTLS(channel, key, handshake, configure)
                 } catch {
                     handshake.fail(error)
                 }
@@ -113,7 +113,9 @@ struct Dialer: Sendable {
         try pipeline.addHandler(ClientNegotiation(handshake: handshake) { channel, _ in try openTunnel(channel) })
     }
 
-    private func secure(
+    /// Adds TLS to the target if the endpoint needs it. Calls `configure` and completes `handshake` once that is set
+    /// up.
+    private func setUpTLS(
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
     ) throws {
@@ -130,15 +132,16 @@ struct Dialer: Sendable {
             })
     }
 
-    private func finish(
+    /// Waits for the tunnel and the TLS handshake, at most for `timeout`, and then calls `completion`.
+    private func awaitHandshake(
         _ channel: any Channel, _ handshake: EventLoopPromise<Void>, _ key: DialKey,
         _ completion: @escaping @Sendable (Result<any Channel, HTTPClientError>) -> Void
     ) {
-        let late = channel.eventLoop.scheduleTask(in: timeout) {
+        let timeoutTask = channel.eventLoop.scheduleTask(in: timeout) {
             handshake.fail(HTTPClientError.timeout("TLS handshake"))
         }
         handshake.futureResult.whenComplete { result in
-            late.cancel()
+            timeoutTask.cancel()
             switch result {
             case .success: completion(.success(channel))
             case .failure(let error):
@@ -146,23 +149,23 @@ struct Dialer: Sendable {
                 if let failure = error as? HTTPClientError, case .connect = failure {
                     return completion(.failure(failure))
                 }
-                completion(.failure(.tls("\(key.endpoint.authority): \(brief(error))")))
+                completion(.failure(.tls("\(key.endpoint.authority): \(shortMessage(error))")))
             }
         }
     }
 }
 
-/// The part of a NIO error that helps a reader.
-func brief(_ error: any Error) -> String {
+/// A short message for a NIO error, without the wrappers around its cause.
+func shortMessage(_ error: any Error) -> String {
     if let failure = error as? NIOConnectionError {
-        if let first = failure.connectionErrors.first { return brief(first.error) }
+        if let first = failure.connectionErrors.first { return shortMessage(first.error) }
         return "cannot resolve \(failure.host)"
     }
     if let io = error as? IOError { return io.description }
     return "\(error)"
 }
 
-/// The system's error behind a failed connection; of several addresses, that of the first.
+/// The errno of a failed connection attempt. If several addresses were tried, that of the first.
 private func errnoCode(of error: any Error) -> Int32? {
     let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
     return (cause as? IOError)?.errnoCode
@@ -172,11 +175,11 @@ private func errnoCode(of error: any Error) -> Int32? {
 private final class ClientNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let handshake: EventLoopPromise<Void>
-    private let agreed: @Sendable (any Channel, String?) throws -> Void
+    private let onNegotiated: @Sendable (any Channel, String?) throws -> Void
 
-    init(handshake: EventLoopPromise<Void>, agreed: @escaping @Sendable (any Channel, String?) throws -> Void) {
+    init(handshake: EventLoopPromise<Void>, onNegotiated: @escaping @Sendable (any Channel, String?) throws -> Void) {
         self.handshake = handshake
-        self.agreed = agreed
+        self.onNegotiated = onNegotiated
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -184,7 +187,7 @@ private final class ClientNegotiation: ChannelInboundHandler, RemovableChannelHa
             return context.fireUserInboundEventTriggered(event)
         }
         do {
-            try agreed(context.channel, negotiated)
+            try onNegotiated(context.channel, negotiated)
             context.pipeline.syncOperations.removeHandler(self, promise: nil)
         } catch {
             handshake.fail(error)

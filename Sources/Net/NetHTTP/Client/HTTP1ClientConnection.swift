@@ -1,9 +1,9 @@
 // One HTTP/1.1 client connection, which carries one call at a time. It keeps reading while idle, to notice when the
-// server closes. Its state is confined to its event loop. It is never reused if the message framing is in doubt.
+// server closes. Its state is confined to its event loop. It is never reused if it is unclear where a message ended.
 import NIOCore
 import NIOHTTP1
 
-/// The pool's handle.
+/// The pool's thread-safe handle to the connection. `HTTP1ClientHandler` does the work on the event loop.
 package final class HTTP1ClientConnection: ClientConnection {
     let channel: any Channel
     private let handler: NIOLoopBound<HTTP1ClientHandler>
@@ -13,12 +13,12 @@ package final class HTTP1ClientConnection: ClientConnection {
         channel: any Channel, owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration
     ) throws {
         self.channel = channel
-        let made = HTTP1ClientHandler(owner: owner, idleTimeout: configuration.idleTimeout)
-        handler = NIOLoopBound(made, eventLoop: channel.eventLoop)
+        let newHandler = HTTP1ClientHandler(owner: owner, idleTimeout: configuration.idleTimeout)
+        handler = NIOLoopBound(newHandler, eventLoop: channel.eventLoop)
         try HTTP1ClientHandler.addCodec(
             to: channel.pipeline.syncOperations, headerBytesMax: configuration.headerBytesMax)
-        try channel.pipeline.syncOperations.addHandler(made)
-        made.connection = self
+        try channel.pipeline.syncOperations.addHandler(newHandler)
+        newHandler.connection = self
     }
 
     package func execute(_ call: ClientCall) {
@@ -40,10 +40,12 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
     private var call: ClientCall?
     private var hasHead = false
     private var keepAlive = false
+    /// Whether the connection was removed from its pool.
     private var isRetired = false
     private var isUploading = false
-    private var hasHeldRead = false
-    private var timer: PhaseTimer?
+    /// Whether NIO asked to read the socket while the response body's buffer was full.
+    private var isReadDeferred = false
+    private var idleTimer: PhaseTimer?
     private var lastError: String?
 
     init(owner: any ClientConnectionOwner, idleTimeout: TimeAmount) {
@@ -63,7 +65,7 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         let channel = context.channel
-        timer = PhaseTimer(eventLoop: context.eventLoop) { channel.close(promise: nil) }
+        idleTimer = PhaseTimer(eventLoop: context.eventLoop) { channel.close(promise: nil) }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -76,13 +78,13 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
             owner.failed(call, .closed("the pooled connection was closed"), wasSent: false)
             return
         }
-        if call.isOver, let connection { return owner.released(connection) }
-        timer?.pause()
+        if call.hasFailed, let connection { return owner.released(connection) }
+        idleTimer?.pause()
         self.call = call
         hasHead = false
         let handle = connection
         call.body.attach(
-            wantsMore: { [weak handle] in handle?.wake() }, cancel: { [weak handle] in handle?.close() })
+            wantsMore: { [weak handle] in handle?.resumeReading() }, cancel: { [weak handle] in handle?.close() })
         writeRequest(call, context)
         readIfNeeded()
     }
@@ -106,11 +108,12 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
         let bound = NIOLoopBound(self, eventLoop: loop)
         call.upload(stream) { piece in
             loop.flatSubmit { bound.value.send(piece, of: call, loop) }
-        } broken: {
-            loop.execute { bound.value.uploadBroke(call) }
+        } onFailure: {
+            loop.execute { bound.value.uploadFailed(call) }
         }
     }
 
+    /// Sends one piece of a streamed request body; nil ends the body.
     private func send(_ piece: ByteBuffer?, of call: ClientCall, _ loop: any EventLoop) -> EventLoopFuture<Void> {
         guard let context, self.call === call else { return loop.makeFailedFuture(HTTPClientError.closed("too late")) }
         if piece == nil { isUploading = false }
@@ -119,17 +122,17 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
 
     /// Closes the connection after an upload failed. That is the only way to tell the server that the rest of the body
     /// will not come.
-    private func uploadBroke(_ call: ClientCall) {
+    private func uploadFailed(_ call: ClientCall) {
         if self.call === call { context?.close(promise: nil) }
     }
 
     func read(context: ChannelHandlerContext) {
-        if call?.body.hasRoom ?? true { context.read() } else { hasHeldRead = true }
+        if call?.body.hasRoom ?? true { context.read() } else { isReadDeferred = true }
     }
 
     func readIfNeeded() {
-        guard hasHeldRead, let context, call?.body.hasRoom ?? true else { return }
-        hasHeldRead = false
+        guard isReadDeferred, let context, call?.body.hasRoom ?? true else { return }
+        isReadDeferred = false
         context.read()
     }
 
@@ -141,24 +144,24 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
             keepAlive = head.isKeepAlive
             call.received(status: Int(head.status.code), headers: head.headers, version: 1)
         case .body(let bytes): call?.body.push(bytes)
-        case .end: complete(context)
+        case .end: finishResponse(context)
         }
     }
 
-    private func complete(_ context: ChannelHandlerContext) {
-        guard let done = call else { return }
+    private func finishResponse(_ context: ChannelHandlerContext) {
+        guard let finishedCall = call else { return }
         call = nil
-        done.ended(.success(()))
+        finishedCall.ended(.success(()))
         guard keepAlive, !isRetired, !isUploading, let connection else { return context.close(promise: nil) }
-        timer?.start(idleTimeout)
+        idleTimer?.start(idleTimeout)
         owner.released(connection)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if error is HTTPParserError, hasHead || call != nil { lastError = "\(error)" }
-        if let call, case .some(let fault) = error as? HTTPParserError, fault != .invalidEOFState {
+        if let call, let parserError = error as? HTTPParserError, parserError != .invalidEOFState {
             self.call = nil
-            fail(call, .malformed("\(fault)"))
+            fail(call, .malformed("\(parserError)"))
         }
         context.close(promise: nil)
     }
@@ -171,7 +174,7 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
     private func retire() {
         guard !isRetired else { return }
         isRetired = true
-        timer?.stop()
+        idleTimer?.stop()
         if let connection { owner.retired(connection) }
         guard let call else { return }
         self.call = nil
@@ -184,5 +187,5 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
 }
 
 extension HTTP1ClientConnection {
-    func wake() { channel.eventLoop.execute { self.handler.value.readIfNeeded() } }
+    func resumeReading() { channel.eventLoop.execute { self.handler.value.readIfNeeded() } }
 }

@@ -5,7 +5,7 @@ import NIOHPACK
 import NIOHTTP1
 import NIOHTTP2
 
-/// The pool's handle.
+/// The pool's thread-safe handle to the connection. `HTTP2ClientHandler` keeps its state on the event loop.
 package final class HTTP2ClientConnection: ClientConnection {
     let channel: any Channel
     private let multiplexer: NIOHTTP2Handler.StreamMultiplexer
@@ -21,10 +21,10 @@ package final class HTTP2ClientConnection: ClientConnection {
         multiplexer = try pipeline.configureHTTP2Pipeline(
             mode: .client, connectionConfiguration: http2, streamConfiguration: stream
         ) { pushed in pushed.close() }
-        let made = HTTP2ClientHandler(owner: owner, configuration: configuration)
-        handler = NIOLoopBound(made, eventLoop: channel.eventLoop)
-        try pipeline.addHandler(made)
-        made.connection = self
+        let newHandler = HTTP2ClientHandler(owner: owner, configuration: configuration)
+        handler = NIOLoopBound(newHandler, eventLoop: channel.eventLoop)
+        try pipeline.addHandler(newHandler)
+        newHandler.connection = self
     }
 
     private static func settings(
@@ -51,18 +51,18 @@ package final class HTTP2ClientConnection: ClientConnection {
 
     private func open(_ call: ClientCall) {
         let handler = handler.value
-        guard handler.begins() else { return handler.refuse(call) }
+        guard handler.reserveStream() else { return handler.returnToPool(call) }
         let opened = channel.eventLoop.makePromise(of: (any Channel).self)
         multiplexer.createStreamChannel(promise: opened) { stream in
             stream.eventLoop.makeCompletedFuture {
-                let made = HTTP2ClientStreamHandler(call: call, connection: self)
-                try stream.pipeline.syncOperations.addHandler(made)
+                let newHandler = HTTP2ClientStreamHandler(call: call, connection: self)
+                try stream.pipeline.syncOperations.addHandler(newHandler)
             }
         }
         opened.futureResult.whenComplete { result in
             switch result {
-            case .success(let stream): stream.closeFuture.whenComplete { _ in self.handler.value.ended() }
-            case .failure: self.handler.value.refuse(call, counted: true)
+            case .success(let stream): stream.closeFuture.whenComplete { _ in self.handler.value.releaseStream() }
+            case .failure: self.handler.value.returnToPool(call, wasReserved: true)
             }
         }
     }
@@ -84,11 +84,11 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     let owner: any ClientConnectionOwner
     private let configuration: HTTPClientConfiguration
     private var context: ChannelHandlerContext?
-    private var streams = 0
+    private var openStreams = 0
     private var isRetired = false
     private var idleTimer: PhaseTimer?
     private var pingTimer: PhaseTimer?
-    private var awaitsPing = false
+    private var awaitsPingAck = false
 
     init(owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration) {
         self.owner = owner
@@ -102,7 +102,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
             self?.retire()
             channel.close(promise: nil)
         }
-        pingTimer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.pingDue() }
+        pingTimer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.pingTimerFired() }
         idleTimer?.start(configuration.idleTimeout)
     }
 
@@ -127,43 +127,46 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
         switch unwrapInboundIn(data).payload {
         case .goAway: retire()
         case .settings(.settings(let settings)):
-            if let most = settings.last(where: { $0.parameter == .maxConcurrentStreams }), let connection {
-                owner.learned(connection, streamsMax: most.value)
+            if let limit = settings.last(where: { $0.parameter == .maxConcurrentStreams }), let connection {
+                owner.updateStreamLimit(connection, streamsMax: limit.value)
             }
         case .ping(_, let ack) where ack:
-            awaitsPing = false
-            if streams > 0 { pingTimer?.start(configuration.pingInterval) } else { pingTimer?.pause() }
+            awaitsPingAck = false
+            if openStreams > 0 { pingTimer?.start(configuration.pingInterval) } else { pingTimer?.pause() }
         default: break
         }
     }
 
     /// Counts a stream that is about to be opened. Returns false if the connection accepts no more streams.
-    func begins() -> Bool {
+    func reserveStream() -> Bool {
         guard !isRetired, let context, context.channel.isActive else { return false }
-        streams += 1
+        openStreams += 1
         idleTimer?.pause()
-        if streams == 1 && !awaitsPing { pingTimer?.start(configuration.pingInterval) }
+        if openStreams == 1 && !awaitsPingAck { pingTimer?.start(configuration.pingInterval) }
         return true
     }
 
-    func ended() {
-        streams -= 1
-        if streams == 0 {
-            if !awaitsPing { pingTimer?.pause() }
+    func releaseStream() {
+        openStreams -= 1
+        if openStreams == 0 {
+            if !awaitsPingAck { pingTimer?.pause() }
             if isRetired { context?.close(promise: nil) } else { idleTimer?.start(configuration.idleTimeout) }
         }
         if !isRetired, let connection { owner.released(connection) }
     }
 
-    func refuse(_ call: ClientCall, counted: Bool = false) {
-        if counted { ended() }
+    /// Returns an unsent call to the pool. `wasReserved` says that `reserveStream` had succeeded for it.
+    func returnToPool(_ call: ClientCall, wasReserved: Bool = false) {
+        if wasReserved { releaseStream() }
         owner.failed(call, .closed("the connection takes no more requests"), wasSent: false)
     }
 
-    private func pingDue() {
+    /// Sends the next PING, or closes the connection if the previous one was not acknowledged. The payload is
+    /// arbitrary.
+    private func pingTimerFired() {
         guard let context else { return }
-        guard !awaitsPing else { return closeAtOnce(context) }
-        awaitsPing = true
+        guard !awaitsPingAck else { return closeImmediately(context) }
+        awaitsPingAck = true
         let frame = HTTP2Frame(streamID: .rootStream, payload: .ping(HTTP2PingData(withInteger: 7), ack: false))
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
         pingTimer?.start(configuration.pingTimeout)
@@ -174,7 +177,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
         guard !isRetired else { return }
         isRetired = true
         if let connection { owner.retired(connection) }
-        if streams == 0 { context?.close(promise: nil) }
+        if openStreams == 0 { context?.close(promise: nil) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

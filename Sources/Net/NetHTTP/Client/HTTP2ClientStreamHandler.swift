@@ -13,7 +13,9 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
     private let connection: HTTP2ClientConnection
     private var call: ClientCall?
     private var hasHead = false
-    private var hasHeldRead = false
+    /// Whether NIO asked to read while the response body's buffer was full.
+    private var isReadDeferred = false
+    /// Whether the server sent REFUSED_STREAM, which guarantees that it has not processed the request.
     private var isRefused = false
 
     init(call: ClientCall, connection: HTTP2ClientConnection) {
@@ -24,10 +26,10 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
         let loop = context.eventLoop
-        let bound = NIOLoopBound((self, context), eventLoop: loop)
+        let bound = NIOLoopBound((handler: self, context: context), eventLoop: loop)
         call?.body.attach(
-            wantsMore: { loop.execute { bound.value.0.readIfNeeded(bound.value.1) } },
-            cancel: { loop.execute { bound.value.0.cancelled(channel) } })
+            wantsMore: { loop.execute { bound.value.handler.readIfNeeded(bound.value.context) } },
+            cancel: { loop.execute { bound.value.handler.cancelled(channel) } })
     }
 
     private func cancelled(_ channel: any Channel) {
@@ -45,9 +47,9 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
         fields.add(name: ":scheme", value: request.endpoint.isSecure ? "https" : "http")
         fields.add(name: ":path", value: request.target)
         for (name, value) in call.headers {
-            let lower = name.lowercased()
-            if lower == "connection" || lower == "transfer-encoding" || lower == "upgrade" { continue }
-            fields.add(name: lower == "host" ? ":authority" : lower, value: singleLine(value))
+            let lowercaseName = name.lowercased()
+            if lowercaseName == "connection" || lowercaseName == "transfer-encoding" || lowercaseName == "upgrade" { continue }
+            fields.add(name: lowercaseName == "host" ? ":authority" : lowercaseName, value: replacingControlCharacters(value))
         }
         if let stream = request.bodyStream {
             context.writeAndFlush(
@@ -74,7 +76,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
                     data: .byteBuffer(piece ?? ByteBuffer()), endStream: piece == nil)
                 return bound.value.writeAndFlush(NIOAny(HTTP2Frame.FramePayload.data(data)))
             }
-        } broken: {
+        } onFailure: {
             loop.execute { bound.value.close(promise: nil) }
         }
     }
@@ -88,32 +90,33 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        if call?.body.hasRoom ?? true { context.read() } else { hasHeldRead = true }
+        if call?.body.hasRoom ?? true { context.read() } else { isReadDeferred = true }
     }
 
     private func readIfNeeded(_ context: ChannelHandlerContext) {
-        guard hasHeldRead, call?.body.hasRoom ?? true else { return }
-        hasHeldRead = false
+        guard isReadDeferred, call?.body.hasRoom ?? true else { return }
+        isReadDeferred = false
         context.read()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
         case .headers(let frame):
-            if !hasHead { head(frame.headers, context) }
-            if frame.endStream { complete() }
+            if !hasHead { receiveHead(frame.headers, context) }
+            if frame.endStream { finishResponse() }
         case .data(let frame):
             if case .byteBuffer(let bytes) = frame.data { call?.body.push(bytes) }
-            if frame.endStream { complete() }
+            if frame.endStream { finishResponse() }
         case .rstStream(let code): isRefused = code == .refusedStream
         default: break
         }
     }
 
-    private func head(_ fields: HPACKHeaders, _ context: ChannelHandlerContext) {
+    private func receiveHead(_ fields: HPACKHeaders, _ context: ChannelHandlerContext) {
         guard let status = fields.first(name: ":status").flatMap({ Int($0) }) else {
             return context.close(promise: nil)
         }
+        // An informational response precedes the real one.
         if status < 200 { return }
         hasHead = true
         var headers = HTTPHeaders()
@@ -121,32 +124,32 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
         call?.received(status: status, headers: headers, version: 2)
     }
 
-    private func complete() {
-        let done = call
+    private func finishResponse() {
+        let finishedCall = call
         call = nil
-        done?.ended(.success(()))
+        finishedCall?.ended(.success(()))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let closed = error as? NIOHTTP2Errors.StreamClosed, closed.errorCode == .refusedStream { isRefused = true }
-        broken("\(error)")
+        failCall("\(error)")
         context.close(promise: nil)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        broken("the stream was closed")
+        failCall("the stream was closed")
         context.fireChannelInactive()
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { broken("the stream was closed") }
+    func handlerRemoved(context: ChannelHandlerContext) { failCall("the stream was closed") }
 
-    private func broken(_ why: String) {
+    private func failCall(_ reason: String) {
         guard let call else { return }
         self.call = nil
         if hasHead {
-            call.ended(.failure(.closed(why)))
+            call.ended(.failure(.closed(reason)))
         } else {
-            connection.failed(call, .closed(why), wasSent: !isRefused)
+            connection.failed(call, .closed(reason), wasSent: !isRefused)
         }
     }
 }

@@ -11,23 +11,23 @@ extension HTTPClient {
         _ request: HTTPClientRequest, protocols: [String] = []
     ) async throws(HTTPClientError) -> WebSocketConnection {
         let key = WebSocketHandshake.makeKey()
-        var asking = request
-        asking.method = "GET"
-        asking.headers += [
+        var handshakeRequest = request
+        handshakeRequest.method = "GET"
+        handshakeRequest.headers += [
             ("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13"),
             ("sec-websocket-key", key)
         ]
-        if !protocols.isEmpty { asking.headers.append(("sec-websocket-protocol", protocols.joined(separator: ", "))) }
-        let answer = try await upgrade(asking)
-        guard let raw = answer.connection else {
-            throw .refused(status: answer.status, body: String(buffer: answer.body))
+        if !protocols.isEmpty { handshakeRequest.headers.append(("sec-websocket-protocol", protocols.joined(separator: ", "))) }
+        let response = try await upgrade(handshakeRequest)
+        guard let raw = response.connection else {
+            throw .refused(status: response.status, body: String(buffer: response.body))
         }
-        guard answer.headers.first(name: "sec-websocket-accept") == WebSocketHandshake.accept(key) else {
+        guard response.headers.first(name: "sec-websocket-accept") == WebSocketHandshake.accept(key) else {
             raw.abort()
             throw .malformed("wrong Sec-WebSocket-Accept")
         }
         return WebSocketConnection(
-            raw, role: .client, selectedProtocol: answer.headers.first(name: "sec-websocket-protocol"))
+            raw, role: .client, selectedProtocol: response.headers.first(name: "sec-websocket-protocol"))
     }
 
     /// Sends an upgrade request (the caller sets `Upgrade` and `Connection`) or a CONNECT (whose target is
@@ -35,12 +35,12 @@ extension HTTPClient {
     /// them.
     package func upgrade(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPUpgradeResponse {
         let headers = try finalHeaders(request)
-        let bytesMax = request.responseBytesMax ?? 1 << 20
-        let answer = OneAnswer<HTTPUpgradeResponse>()
-        let limit = configuration.headerBytesMax
-        return try await own(request.endpoint, request.tls, request.timeout, answer) { channel in
-            try HTTP1ClientHandler.addCodec(to: channel.pipeline.syncOperations, headerBytesMax: limit)
-            let handler = UpgradeHandler(request, headers: headers, bytesMax: bytesMax, answer: answer)
+        let bytesMax = request.responseBytesMax ?? (1 << 20)
+        let pendingResult = OneShotResult<HTTPUpgradeResponse>()
+        let headerBytesMax = configuration.headerBytesMax
+        return try await dialUnpooled(request.endpoint, request.tls, request.timeout, pendingResult) { channel in
+            try HTTP1ClientHandler.addCodec(to: channel.pipeline.syncOperations, headerBytesMax: headerBytesMax)
+            let handler = UpgradeHandler(request, headers: headers, bytesMax: bytesMax, pendingResult: pendingResult)
             try channel.pipeline.syncOperations.addHandler(handler)
         }
     }
@@ -49,76 +49,78 @@ extension HTTPClient {
     package func connectRaw(
         _ endpoint: HTTPEndpoint, tls: ClientTLS? = nil, timeout: TimeAmount? = nil
     ) async throws(HTTPClientError) -> RawConnection {
-        let answer = OneAnswer<RawConnection>()
-        return try await own(endpoint, tls, timeout, answer) { channel in
+        let pendingResult = OneShotResult<RawConnection>()
+        return try await dialUnpooled(endpoint, tls, timeout, pendingResult) { channel in
             let raw = try RawHandler.install(on: channel)
-            answer.prepare(raw)
+            pendingResult.resolveOnceDialed(raw)
         }
     }
 
-    /// Dials a new connection outside the pool, and waits for `answer` within the timeout.
-    private func own<T: Sendable>(
-        _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ answer: OneAnswer<T>,
+    /// Dials a new connection outside the pool, and waits for `pendingResult` within the timeout.
+    private func dialUnpooled<T: Sendable>(
+        _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ pendingResult: OneShotResult<T>,
         _ configure: @escaping @Sendable (any Channel) throws -> Void
     ) async throws(HTTPClientError) -> T {
-        let settings = endpoint.isSecure ? tls ?? configuration.tls : nil
-        if endpoint.isSecure && settings == nil { throw .invalidRequest("no TLS settings for https") }
-        let late = group.next().scheduleTask(in: timeout ?? configuration.responseTimeout) {
-            answer.give(.failure(.timeout("no answer in time")))
+        let effectiveTLS = endpoint.isSecure ? (tls ?? configuration.tls) : nil
+        if endpoint.isSecure && effectiveTLS == nil { throw .invalidRequest("no TLS settings for https") }
+        let timeoutTask = group.next().scheduleTask(in: timeout ?? configuration.responseTimeout) {
+            pendingResult.resolve(.failure(.timeout("no answer in time")))
         }
-        dialer.dial(DialKey(endpoint: endpoint, tls: settings, http1Only: true)) { channel, _ in
+        dialer.dial(DialKey(endpoint: endpoint, tls: effectiveTLS, http1Only: true)) { channel, _ in
             try configure(channel)
         } completion: { result in
             switch result {
-            case .failure(let error): answer.give(.failure(error))
-            case .success(let channel): answer.dialed(channel)
+            case .failure(let error): pendingResult.resolve(.failure(error))
+            case .success(let channel): pendingResult.dialed(channel)
             }
         }
         let outcome = await withTaskCancellationHandler {
-            await withCheckedContinuation { answer.wait($0) }
+            await withCheckedContinuation { pendingResult.wait($0) }
         } onCancel: {
-            answer.give(.failure(.closed("cancelled by the caller")))
+            pendingResult.resolve(.failure(.closed("cancelled by the caller")))
         }
-        late.cancel()
+        timeoutTask.cancel()
         return try outcome.get()
     }
 }
 
 /// A one-time result that one task awaits. A failure also closes the dialled channel.
-final class OneAnswer<T: Sendable>: Sendable {
+final class OneShotResult<T: Sendable>: Sendable {
     typealias Outcome = Result<T, HTTPClientError>
 
     private struct State {
         var outcome: Outcome?
         var continuation: CheckedContinuation<Outcome, Never>?
         var channel: (any Channel)?
-        var prepared: T?
+        var valueOnceDialed: T?
     }
 
     private let state = Mutex(State())
 
     func wait(_ continuation: CheckedContinuation<Outcome, Never>) {
-        let now = state.withLock { state -> Outcome? in
+        let existingOutcome = state.withLock { state -> Outcome? in
             if state.outcome == nil { state.continuation = continuation }
             return state.outcome
         }
-        if let now { continuation.resume(returning: now) }
+        if let existingOutcome { continuation.resume(returning: existingOutcome) }
     }
 
     /// The value to return as soon as the connection is open.
-    func prepare(_ value: T) { state.withLock { $0.prepared = value } }
+    func resolveOnceDialed(_ value: T) { state.withLock { $0.valueOnceDialed = value } }
 
+    /// Records the open channel, and closes it if the wait has already failed.
     func dialed(_ channel: any Channel) {
-        let (isLate, ready) = state.withLock { state -> (Bool, T?) in
+        let (hasFailed, value) = state.withLock { state -> (Bool, T?) in
             state.channel = channel
             if case .failure = state.outcome { return (true, nil) }
-            return (false, state.prepared)
+            return (false, state.valueOnceDialed)
         }
-        if isLate { channel.close(promise: nil) }
-        if let ready { give(.success(ready)) }
+        if hasFailed { channel.close(promise: nil) }
+        if let value { resolve(.success(value)) }
     }
 
-    func give(_ outcome: Outcome) {
+    /// Sets the result and resumes the waiting task. Only the first call counts.
+    func resolve(_ outcome: Outcome) {
         let (continuation, channel) = state.withLock {
             state -> (CheckedContinuation<Outcome, Never>?, (any Channel)?) in
             guard state.outcome == nil else { return (nil, nil) }
@@ -140,19 +142,19 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
     private let request: HTTPClientRequest
     private let headers: [(String, String)]
     private let bytesMax: Int
-    private let answer: OneAnswer<HTTPUpgradeResponse>
+    private let pendingResult: OneShotResult<HTTPUpgradeResponse>
     private var head: HTTPResponseHead?
     private var body = ByteBuffer()
     private var isUpgraded = false
     private var isSent = false
 
     init(
-        _ request: HTTPClientRequest, headers: [(String, String)], bytesMax: Int, answer: OneAnswer<HTTPUpgradeResponse>
+        _ request: HTTPClientRequest, headers: [(String, String)], bytesMax: Int, pendingResult: OneShotResult<HTTPUpgradeResponse>
     ) {
         self.request = request
         self.headers = headers
         self.bytesMax = bytesMax
-        self.answer = answer
+        self.pendingResult = pendingResult
     }
 
     func handlerAdded(context: ChannelHandlerContext) { if context.channel.isActive { send(context) } }
@@ -182,8 +184,8 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
             if body.readableBytes + bytes.readableBytes <= bytesMax { body.writeImmutableBuffer(bytes) }
         case .end:
             guard let head else { return }
-            if isGranted(Int(head.status.code)) { return takeOver(context, head) }
-            answer.give(
+            if isUpgradeAccepted(Int(head.status.code)) { return switchToRawBytes(context, head) }
+            pendingResult.resolve(
                 .success(
                     HTTPUpgradeResponse(
                         status: Int(head.status.code), headers: head.headers, connection: nil, body: body)))
@@ -191,12 +193,12 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    private func isGranted(_ status: Int) -> Bool {
+    private func isUpgradeAccepted(_ status: Int) -> Bool {
         status == 101 || (request.method == "CONNECT" && (200..<300).contains(status))
     }
 
     /// Switches the channel to raw bytes. Called after the response's end part, so that only raw bytes follow.
-    private func takeOver(_ context: ChannelHandlerContext, _ head: HTTPResponseHead) {
+    private func switchToRawBytes(_ context: ChannelHandlerContext, _ head: HTTPResponseHead) {
         isUpgraded = true
         do {
             let pipeline = context.pipeline.syncOperations
@@ -205,22 +207,22 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
                 try pipeline.handler(type: ByteToMessageHandler<HTTPResponseDecoder>.self), promise: nil)
             pipeline.removeHandler(try pipeline.handler(type: HTTPRequestEncoder.self), promise: nil)
             context.eventLoop.assumeIsolated().execute { pipeline.removeHandler(self, promise: nil) }
-            answer.give(
+            pendingResult.resolve(
                 .success(
                     HTTPUpgradeResponse(
                         status: Int(head.status.code), headers: head.headers, connection: raw, body: ByteBuffer())))
         } catch {
-            answer.give(.failure(.malformed("\(error)")))
+            pendingResult.resolve(.failure(.malformed("\(error)")))
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        answer.give(.failure(.closed("\(error)")))
+        pendingResult.resolve(.failure(.closed("\(error)")))
         context.close(promise: nil)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        answer.give(.failure(.closed("before the answer")))
+        pendingResult.resolve(.failure(.closed("before the answer")))
         context.fireChannelInactive()
     }
 }

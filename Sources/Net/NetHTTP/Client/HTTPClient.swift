@@ -31,29 +31,29 @@ package final class HTTPClient: Sendable {
 
     /// Sends a request and reads the whole response within the deadline.
     package func send(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPClientResponse {
-        let stream = try await begin(request, isWhole: true)
+        let stream = try await begin(request, deadlineCoversBody: true)
         let body = try await stream.body.collect(bytesMax: request.responseBytesMax ?? configuration.responseBytesMax)
         return HTTPClientResponse(status: stream.status, headers: stream.headers, body: body, version: stream.version)
     }
 
     /// Sends a request and returns at the response head; the body is read from the stream.
     package func stream(_ request: HTTPClientRequest) async throws(HTTPClientError) -> HTTPClientStream {
-        try await begin(request, isWhole: false)
+        try await begin(request, deadlineCoversBody: false)
     }
 
-    private func begin(_ request: HTTPClientRequest, isWhole: Bool) async throws(HTTPClientError) -> HTTPClientStream {
+    private func begin(_ request: HTTPClientRequest, deadlineCoversBody: Bool) async throws(HTTPClientError) -> HTTPClientStream {
         let call = ClientCall(
             request, headers: try finalHeaders(request), bufferBytesMax: configuration.bodyBufferBytesMax,
-            isWhole: isWhole)
-        let time = request.timeout ?? configuration.responseTimeout
+            deadlineCoversBody: deadlineCoversBody)
+        let timeout = request.timeout ?? configuration.responseTimeout
         let outcome = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 call.wait(continuation)
                 call.setDeadline(
-                    group.next().scheduleTask(in: time) {
-                        call.fail(.timeout("no answer in \(time.nanoseconds / 1_000_000) ms"))
+                    group.next().scheduleTask(in: timeout) {
+                        call.fail(.timeout("no answer in \(timeout.nanoseconds / 1_000_000) ms"))
                     })
-                attempt(call)
+                startAttempt(call)
             }
         } onCancel: {
             call.fail(.closed("cancelled by the caller"))
@@ -61,24 +61,25 @@ package final class HTTPClient: Sendable {
         return try outcome.get()
     }
 
-    private func key(_ request: HTTPClientRequest) -> DialKey {
+    private func dialKey(for request: HTTPClientRequest) -> DialKey {
         DialKey(
-            endpoint: request.endpoint, tls: request.endpoint.isSecure ? request.tls ?? configuration.tls : nil,
+            endpoint: request.endpoint, tls: request.endpoint.isSecure ? (request.tls ?? configuration.tls) : nil,
             http1Only: request.http1Only)
     }
 
-    private func attempt(_ call: ClientCall) {
-        guard !call.isOver else { return }
+    /// Submits the call to its pool, for the first time or as a retry.
+    fileprivate func startAttempt(_ call: ClientCall) {
+        guard !call.hasFailed else { return }
         call.countAttempt()
-        change(key(call.request)) { $0.take(call) }
+        updatePool(dialKey(for: call.request)) { $0.enqueue(call) }
     }
 
     /// Changes one pool under the lock, then carries out its steps.
-    private func change(_ key: DialKey, _ change: (inout HostPool) -> [HostPool.Step]) {
+    fileprivate func updatePool(_ key: DialKey, _ update: (inout HostPool) -> [HostPool.Step]) {
         let steps = state.withLock { state -> [HostPool.Step] in
             var pool = state.pools[key] ?? HostPool(configuration)
-            var steps = change(&pool)
-            if state.isShutdown { steps += pool.drop() }
+            var steps = update(&pool)
+            if state.isShutdown { steps += pool.failWaitingCalls() }
             state.pools[key] = pool.isEmpty ? nil : pool
             return steps
         }
@@ -111,23 +112,26 @@ package final class HTTPClient: Sendable {
 
     private func dialed(_ key: DialKey, _ slot: ConnectionSlot, _ result: Result<any Channel, HTTPClientError>) {
         switch result {
-        case .failure(let error): change(key) { $0.dialFailed(error) }
+        case .failure(let error): updatePool(key) { $0.dialFailed(error) }
         case .success(let channel):
             guard let (connection, isHTTP2) = slot.content, !isShutdown else {
                 channel.close(promise: nil)
-                return change(key) { $0.dialFailed(.shutdown) }
+                return updatePool(key) { $0.dialFailed(.shutdown) }
             }
-            change(key) { $0.dialed(connection, isHTTP2: isHTTP2) }
-            if !channel.isActive { change(key) { $0.retired(connection) } }
+            updatePool(key) { $0.dialed(connection, isHTTP2: isHTTP2) }
+            if !channel.isActive { updatePool(key) { $0.retired(connection) } }
         }
     }
 
     private var isShutdown: Bool { state.withLock { $0.isShutdown } }
 
+    /// Validates the request, and returns its headers plus the defaults: host, user agent, token and body framing.
     func finalHeaders(_ request: HTTPClientRequest) throws(HTTPClientError) -> [(String, String)] {
-        guard request.target.utf8.first == UInt8(ascii: "/") || request.method == "CONNECT" || request.target == "*",
-            !request.target.utf8.contains(where: { $0 <= 0x20 || $0 == 0x7F })
-        else { throw .invalidRequest("target \(request.target)") }
+        let isPath = request.target.utf8.first == UInt8(ascii: "/")
+        let hasSpaceOrControl = request.target.utf8.contains { $0 <= 0x20 || $0 == 0x7F }
+        guard isPath || request.method == "CONNECT" || request.target == "*", !hasSpaceOrControl else {
+            throw .invalidRequest("target \(request.target)")
+        }
         if request.endpoint.isSecure && request.tls == nil && configuration.tls == nil {
             throw .invalidRequest("no TLS settings for https")
         }
@@ -147,16 +151,16 @@ package final class HTTPClient: Sendable {
         if needsLength && !names.contains("content-length") {
             headers.append(("content-length", String(request.body.readableBytes)))
         }
-        return headers.map { ($0.0, singleLine($0.1)) }
+        return headers.map { ($0.0, replacingControlCharacters($0.1)) }
     }
 
     /// Closes all connections; calls in flight fail with `.shutdown` or `.closed`.
     package func shutdown() async {
         let (connections, steps) = state.withLock { state -> ([any ClientConnection], [HostPool.Step]) in
             state.isShutdown = true
-            let connections = state.pools.values.flatMap(\.all)
+            let connections = state.pools.values.flatMap(\.allConnections)
             var steps: [HostPool.Step] = []
-            for key in Array(state.pools.keys) { steps += state.pools[key]?.drop() ?? [] }
+            for key in Array(state.pools.keys) { steps += state.pools[key]?.failWaitingCalls() ?? [] }
             return (connections, steps)
         }
         for case .fail(let call, let error) in steps { call.fail(error) }
@@ -171,7 +175,7 @@ private final class ConnectionSlot: Sendable {
     func fill(_ connection: any ClientConnection, isHTTP2: Bool) { value.withLock { $0 = (connection, isHTTP2) } }
 }
 
-/// Connects a connection's reports to its pool; kept alive by the connection.
+/// Forwards a connection's events to its pool. The connection retains it.
 private final class PoolOwner: ClientConnectionOwner {
     private weak let client: HTTPClient?
     private let key: DialKey
@@ -181,20 +185,15 @@ private final class PoolOwner: ClientConnectionOwner {
         self.key = key
     }
 
-    func released(_ connection: any ClientConnection) { client?.changed(key) { $0.released(connection) } }
-    func retired(_ connection: any ClientConnection) { client?.changed(key) { $0.retired(connection) } }
+    func released(_ connection: any ClientConnection) { client?.updatePool(key) { $0.released(connection) } }
+    func retired(_ connection: any ClientConnection) { client?.updatePool(key) { $0.retired(connection) } }
 
-    func learned(_ connection: any ClientConnection, streamsMax: Int) {
-        client?.changed(key) { $0.learned(connection, streamsMax: streamsMax) }
+    func updateStreamLimit(_ connection: any ClientConnection, streamsMax: Int) {
+        client?.updatePool(key) { $0.updateStreamLimit(connection, streamsMax: streamsMax) }
     }
 
     func failed(_ call: ClientCall, _ error: HTTPClientError, wasSent: Bool) {
         guard let client, call.mayRetry(wasSent: wasSent) else { return call.ended(.failure(error)) }
-        client.again(call)
+        client.startAttempt(call)
     }
-}
-
-extension HTTPClient {
-    fileprivate func changed(_ key: DialKey, _ with: (inout HostPool) -> [HostPool.Step]) { change(key, with) }
-    fileprivate func again(_ call: ClientCall) { attempt(call) }
 }

@@ -7,76 +7,78 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// The longest answer that is read.
-    static let answerBytesMax = 16 << 10
+    /// The limit on the size of the relay's response.
+    static let responseBytesMax = 16 << 10
 
     private let target: String
     private let authorization: String?
-    private var hasAsked = false
-    private var done: ((Result<Void, HTTPClientError>) -> Void)?
-    private var answer = ByteBuffer()
+    private var hasSentRequest = false
+    private var completion: ((Result<Void, HTTPClientError>) -> Void)?
+    private var response = ByteBuffer()
 
-    /// Calls `done` once, on the event loop. Handlers that `done` adds receive all bytes from the target.
-    init(target: String, authorization: String?, done: @escaping (Result<Void, HTTPClientError>) -> Void) {
+    /// Calls `completion` once, on the event loop. Handlers that `completion` adds receive all bytes from the target.
+    init(target: String, authorization: String?, completion: @escaping (Result<Void, HTTPClientError>) -> Void) {
         self.target = target
         self.authorization = authorization
-        self.done = done
+        self.completion = completion
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        if context.channel.isActive { ask(context) }
+        if context.channel.isActive { sendRequest(context) }
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        ask(context)
+        sendRequest(context)
         context.fireChannelActive()
     }
 
-    private func ask(_ context: ChannelHandlerContext) {
-        guard !hasAsked else { return }
-        hasAsked = true
+    private func sendRequest(_ context: ChannelHandlerContext) {
+        guard !hasSentRequest else { return }
+        hasSentRequest = true
         // Rejects spaces and control characters, because the host may come from untrusted data, such as an OIDC
         // issuer's metadata.
-        guard !target.utf8.contains(where: { $0 <= 0x20 }) else { return fail("not a host name", context) }
-        let login = authorization.map { "proxy-authorization: \($0)\r\n" } ?? ""
-        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\(login)\r\n")
+        guard !target.utf8.contains(where: { $0 <= UInt8(ascii: " ") }) else { return fail("not a host name", context) }
+        let authorizationLine = authorization.map { "proxy-authorization: \($0)\r\n" } ?? ""
+        let request = ByteBuffer(string: "CONNECT \(target) HTTP/1.1\r\nhost: \(target)\r\n\(authorizationLine)\r\n")
         context.writeAndFlush(wrapOutboundOut(request), promise: nil)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard done != nil else { return context.fireChannelRead(data) }
-        answer.writeImmutableBuffer(unwrapInboundIn(data))
+        guard completion != nil else { return context.fireChannelRead(data) }
+        response.writeImmutableBuffer(unwrapInboundIn(data))
         guard let head = readHead() else {
-            if answer.readableBytes > Self.answerBytesMax { fail("the relay's answer is too long", context) }
+            if response.readableBytes > Self.responseBytesMax { fail("the relay's answer is too long", context) }
             return
         }
-        guard (200..<300).contains(head.status) else { return refused(head, context) }
-        answer.moveReaderIndex(forwardBy: head.bytes)
-        let rest = answer
-        answer = ByteBuffer()
-        let open = done
-        done = nil
-        open?(.success(()))
+        guard (200..<300).contains(head.status) else { return failWithErrorResponse(head, context) }
+        response.moveReaderIndex(forwardBy: head.length)
+        let rest = response
+        response = ByteBuffer()
+        let callback = completion
+        completion = nil
+        callback?(.success(()))
         if rest.readableBytes > 0 { context.fireChannelRead(wrapInboundOut(rest)) }
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }
 
     private struct Head {
         var status: Int
-        var bytes: Int
+        /// The size of the head, including its empty line.
+        var length: Int
         var bodyBytes: Int
     }
 
     /// Parses the head of the relay's response; nil until its empty line has arrived.
     private func readHead() -> Head? {
-        let view = answer.readableBytesView.prefix(Self.answerBytesMax)
+        let view = response.readableBytesView.prefix(Self.responseBytesMax)
         guard let end = Self.endOfHead(view) else { return nil }
         let lines = String(decoding: view.prefix(end), as: UTF8.self).split(whereSeparator: \.isNewline)
-        let words = lines.first?.split(separator: " ") ?? []
-        let length = lines.first { $0.lowercased().hasPrefix("content-length:") }?.split(separator: ":").last
+        let statusLineParts = lines.first?.split(separator: " ") ?? []
+        let lengthText = lines.first { $0.lowercased().hasPrefix("content-length:") }?.split(separator: ":").last
+        let status = statusLineParts.count > 1 ? (Int(statusLineParts[1]) ?? 0) : 0
         return Head(
-            status: words.count > 1 ? Int(words[1]) ?? 0 : 0, bytes: end,
-            bodyBytes: length.flatMap { Int($0.drop { $0 == " " }) } ?? 0)
+            status: status, length: end,
+            bodyBytes: lengthText.flatMap { Int($0.drop { $0 == " " }) } ?? 0)
     }
 
     /// The number of bytes up to and including the empty line.
@@ -89,35 +91,35 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
         return nil
     }
 
-    /// Waits for the body of an error response, up to `answerBytesMax`, and fails with it as the reason.
-    private func refused(_ head: Head, _ context: ChannelHandlerContext) {
-        let wanted = head.bytes + min(max(0, head.bodyBytes), Self.answerBytesMax - head.bytes)
-        guard answer.readableBytes >= wanted else { return }
-        answer.moveReaderIndex(forwardBy: head.bytes)
-        let why = singleLine(String(buffer: answer).split(separator: "\n").joined(separator: " "))
-        fail("the relay answers \(head.status): \(why)", context)
+    /// Waits for the body of an error response, up to `responseBytesMax`, and fails with it as the reason.
+    private func failWithErrorResponse(_ head: Head, _ context: ChannelHandlerContext) {
+        let expectedBytes = head.length + min(max(0, head.bodyBytes), Self.responseBytesMax - head.length)
+        guard response.readableBytes >= expectedBytes else { return }
+        response.moveReaderIndex(forwardBy: head.length)
+        let reason = replacingControlCharacters(String(buffer: response).split(separator: "\n").joined(separator: " "))
+        fail("the relay answers \(head.status): \(reason)", context)
     }
 
-    private func fail(_ why: String, _ context: ChannelHandlerContext) {
-        report(why)
+    private func fail(_ reason: String, _ context: ChannelHandlerContext) {
+        reportFailure(reason)
         context.close(promise: nil)
     }
 
-    private func report(_ why: String) {
-        let failed = done
-        done = nil
+    private func reportFailure(_ reason: String) {
+        let callback = completion
+        completion = nil
         // Extracts the errno from the text, because a relay reports its own connection failure in no other way.
-        let code = why.firstMatch(of: #/errno: (\d+)/#).flatMap { Int32($0.1) }
-        failed?(.failure(.connect("\(target): \(why)", errno: code)))
+        let code = reason.firstMatch(of: #/errno: (\d+)/#).flatMap { Int32($0.1) }
+        callback?(.failure(.connect("\(target): \(reason)", errno: code)))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard done != nil else { return context.fireErrorCaught(error) }
-        fail(brief(error), context)
+        guard completion != nil else { return context.fireErrorCaught(error) }
+        fail(shortMessage(error), context)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        report("the relay closed the connection")
+        reportFailure("the relay closed the connection")
         context.fireChannelInactive()
     }
 }

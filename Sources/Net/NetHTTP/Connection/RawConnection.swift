@@ -1,9 +1,10 @@
 // A byte stream that was taken over from HTTP (CONNECT, Upgrade) or dialled: send, receive, half-close, pause. Safe
-// from any thread; callbacks run on the connection's event loop. Reading begins when `onReceive` is set. It must
-// never grow without its owner seeing it: `pendingBytes` counts what the socket has not taken.
+// from any thread; callbacks run on the connection's event loop. Reading begins when `onReceive` is set. The send
+// queue has no limit of its own, so the owner must watch `pendingBytes` or `isWritable`.
 import NIOCore
 import Synchronization
 
+/// An operation that is queued from any thread and executed by `RawHandler` on the event loop.
 enum RawOperation: Sendable {
     case data(ByteBuffer)
     case shutdownOutput
@@ -20,7 +21,8 @@ package final class RawConnection: Sendable {
         var isInputClosed = false
         var isPaused = false
         var receive: (@Sendable (ByteBuffer) -> Void)?
-        var waiting: [ByteBuffer] = []
+        /// Received bytes that were not yet passed to `receive`.
+        var undelivered: [ByteBuffer] = []
         var inputClosedCallbacks: [@Sendable () -> Void] = []
         var closeCallbacks: [@Sendable () -> Void] = []
         var writableCallbacks: [@Sendable () -> Void] = []
@@ -33,7 +35,7 @@ package final class RawConnection: Sendable {
     package let remoteAddress: String
     private let handler: NIOLoopBound<RawHandler>
     private let state = Mutex(State())
-    private let pending = Atomic<Int>(0)
+    private let pendingByteCount = Atomic<Int>(0)
 
     /// Called on the event loop.
     init(eventLoop: any EventLoop, handler: RawHandler, remoteAddress: String) {
@@ -57,35 +59,36 @@ package final class RawConnection: Sendable {
     /// Closes now.
     package func abort() { enqueue(.abort, bytes: 0) }
 
-    package var pendingBytes: Int { max(0, pending.load(ordering: .relaxed)) }
+    /// The bytes that were sent but that the socket has not accepted yet.
+    package var pendingBytes: Int { max(0, pendingByteCount.load(ordering: .relaxed)) }
     package var isWritable: Bool { pendingBytes < Self.highWatermarkBytes }
     package var isClosed: Bool { state.withLock { $0.isClosed } }
 
     /// Receives the bytes. Reading starts with this call.
-    package func onReceive(_ f: @escaping @Sendable (ByteBuffer) -> Void) {
-        state.withLock { $0.receive = f }
-        onLoop { self.deliver() }
+    package func onReceive(_ callback: @escaping @Sendable (ByteBuffer) -> Void) {
+        state.withLock { $0.receive = callback }
+        runOnEventLoop { self.deliver() }
     }
 
-    /// Calls `f` once when the peer half-closed (also before `onClose` when it closed altogether).
-    package func onInputClosed(_ f: @escaping @Sendable () -> Void) {
-        state.withLock { $0.inputClosedCallbacks.append(f) }
-        onLoop { self.deliver() }
+    /// Calls `callback` once when the peer half-closed (also before `onClose` when it closed altogether).
+    package func onInputClosed(_ callback: @escaping @Sendable () -> Void) {
+        state.withLock { $0.inputClosedCallbacks.append(callback) }
+        runOnEventLoop { self.deliver() }
     }
 
-    /// Calls `f` exactly once when the connection is closed.
-    package func onClose(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
-            if !state.isClosed { state.closeCallbacks.append(f) }
+    /// Calls `callback` exactly once when the connection is closed.
+    package func onClose(_ callback: @escaping @Sendable () -> Void) {
+        let shouldCallNow = state.withLock { state -> Bool in
+            if !state.isClosed { state.closeCallbacks.append(callback) }
             return state.isClosed
         }
-        if isNow { eventLoop.execute(f) }
+        if shouldCallNow { eventLoop.execute(callback) }
     }
 
-    /// Calls `f` once, as soon as the connection is writable or closed.
-    package func onWritable(_ f: @escaping @Sendable () -> Void) {
-        state.withLock { $0.writableCallbacks.append(f) }
-        eventLoop.execute { self.wakeWriters() }
+    /// Calls `callback` once, as soon as the connection is writable or closed.
+    package func onWritable(_ callback: @escaping @Sendable () -> Void) {
+        state.withLock { $0.writableCallbacks.append(callback) }
+        eventLoop.execute { self.notifyWriters() }
     }
 
     /// Stops reading; at most one read that is in progress still arrives.
@@ -93,20 +96,20 @@ package final class RawConnection: Sendable {
 
     package func resumeReading() {
         state.withLock { $0.isPaused = false }
-        onLoop { self.deliver() }
+        runOnEventLoop { self.deliver() }
     }
 
-    private func onLoop(_ f: @escaping @Sendable () -> Void) { eventLoop.execute(f) }
+    private func runOnEventLoop(_ callback: @escaping @Sendable () -> Void) { eventLoop.execute(callback) }
 
     private func enqueue(_ operation: RawOperation, bytes: Int) {
-        let schedules = state.withLock { state -> Bool in
+        let needsTask = state.withLock { state -> Bool in
             guard !state.isClosed else { return false }
-            pending.wrappingAdd(bytes, ordering: .relaxed)
+            pendingByteCount.wrappingAdd(bytes, ordering: .relaxed)
             state.queue.append(operation)
             defer { state.isScheduled = true }
             return !state.isScheduled
         }
-        if schedules { eventLoop.execute { self.drain() } }
+        if needsTask { eventLoop.execute { self.drain() } }
     }
 
     private func drain() {
@@ -125,7 +128,7 @@ extension RawConnection {
     var wantsInput: Bool { state.withLock { $0.receive != nil && !$0.isPaused && !$0.isInputClosed } }
 
     func received(_ bytes: ByteBuffer) {
-        state.withLock { $0.waiting.append(bytes) }
+        state.withLock { $0.undelivered.append(bytes) }
         deliver()
     }
 
@@ -138,10 +141,10 @@ extension RawConnection {
     func deliver() {
         while true {
             let next = state.withLock { state -> (@Sendable (ByteBuffer) -> Void, ByteBuffer)? in
-                guard let receive = state.receive, !state.isPaused || state.isClosed, !state.waiting.isEmpty else {
+                guard let receive = state.receive, !state.isPaused || state.isClosed, !state.undelivered.isEmpty else {
                     return nil
                 }
-                return (receive, state.waiting.removeFirst())
+                return (receive, state.undelivered.removeFirst())
             }
             guard let (receive, bytes) = next else { break }
             receive(bytes)
@@ -152,22 +155,23 @@ extension RawConnection {
 
     private func reportInputClosed() {
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            guard state.isInputClosed, state.waiting.isEmpty else { return [] }
+            guard state.isInputClosed, state.undelivered.isEmpty else { return [] }
             defer { state.inputClosedCallbacks = [] }
             return state.inputClosedCallbacks
         }
         for callback in callbacks { callback() }
     }
 
+    /// Records that the socket has accepted this many bytes.
     func accepted(_ bytes: Int) {
-        pending.wrappingSubtract(bytes, ordering: .relaxed)
-        wakeWriters()
+        pendingByteCount.wrappingSubtract(bytes, ordering: .relaxed)
+        notifyWriters()
     }
 
-    private func wakeWriters() {
-        let isLow = pendingBytes <= Self.highWatermarkBytes / 2
+    private func notifyWriters() {
+        let isBelowLowWatermark = pendingBytes <= Self.highWatermarkBytes / 2
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            guard isLow || state.isClosed else { return [] }
+            guard isBelowLowWatermark || state.isClosed else { return [] }
             defer { state.writableCallbacks = [] }
             return state.writableCallbacks
         }
@@ -187,7 +191,7 @@ extension RawConnection {
         }
         guard let callbacks else { return }
         deliver()
-        wakeWriters()
+        notifyWriters()
         for callback in callbacks { callback() }
         state.withLock { state in
             state.receive = nil

@@ -13,13 +13,14 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private(set) var connection: RawConnection?
     private var context: ChannelHandlerContext?
-    private var hasRead = false
-    private var isEnding = false
+    /// Whether NIO asked to read the socket while the owner wanted no input.
+    private var isReadDeferred = false
+    private var isClosing = false
 
     /// Adds a handler to the end of the pipeline and returns the connection it serves. On the event loop.
     static func install(on channel: any Channel) throws -> RawConnection {
         let handler = RawHandler()
-        let address = channel.remoteAddress.map(describe) ?? ""
+        let address = channel.remoteAddress.map(formatAddress) ?? ""
         let connection = RawConnection(eventLoop: channel.eventLoop, handler: handler, remoteAddress: address)
         handler.connection = connection
         try channel.pipeline.syncOperations.addHandler(handler)
@@ -46,12 +47,12 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        if connection?.wantsInput ?? true { context.read() } else { hasRead = true }
+        if connection?.wantsInput ?? true { context.read() } else { isReadDeferred = true }
     }
 
     func readIfNeeded() {
-        guard hasRead, let context else { return }
-        hasRead = false
+        guard isReadDeferred, let context else { return }
+        isReadDeferred = false
         context.read()
     }
 
@@ -67,7 +68,7 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func perform(_ operations: [RawOperation]) {
         guard let context else { return }
         var bytes = 0
-        for operation in operations where !isEnding {
+        for operation in operations where !isClosing {
             switch operation {
             case .data(let buffer):
                 bytes &+= buffer.readableBytes
@@ -75,8 +76,8 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
             case .shutdownOutput: shutdownOutput(context)
             case .close: closeGracefully(context)
             case .abort:
-                isEnding = true
-                closeAtOnce(context)
+                isClosing = true
+                closeImmediately(context)
             }
         }
         flush(context, bytes)
@@ -85,9 +86,9 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Flushes the batch. A final empty write reports when the socket has accepted all of it.
     private func flush(_ context: ChannelHandlerContext, _ bytes: Int) {
         guard bytes > 0, let connection else { return context.flush() }
-        let done = context.eventLoop.makePromise(of: Void.self)
-        done.futureResult.whenComplete { _ in connection.accepted(bytes) }
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: done)
+        let promise = context.eventLoop.makePromise(of: Void.self)
+        promise.futureResult.whenComplete { _ in connection.accepted(bytes) }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: promise)
     }
 
     private func shutdownOutput(_ context: ChannelHandlerContext) {
@@ -96,21 +97,24 @@ final class RawHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func closeGracefully(_ context: ChannelHandlerContext) {
-        isEnding = true
+        isClosing = true
         let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
-        let forced = context.eventLoop.scheduleTask(in: Self.closeGrace) { channel.close(promise: nil) }
-        channel.closeFuture.whenComplete { _ in forced.cancel() }
+        let forcedClose = context.eventLoop.scheduleTask(in: Self.closeGrace) { channel.close(promise: nil) }
+        channel.closeFuture.whenComplete { _ in forcedClose.cancel() }
     }
 }
 
 /// Closes without the TLS closing handshake, for peers that are dead or not worth waiting for.
-func closeAtOnce(_ context: ChannelHandlerContext) {
+func closeImmediately(_ context: ChannelHandlerContext) {
+    // A close from the TLS handler's own context skips that handler. The lookup throws if there is no such handler.
     let pipeline = context.pipeline.syncOperations
     do {
         try pipeline.context(handlerType: NIOSSLClientHandler.self).close(promise: nil)
     } catch {
-        do { try pipeline.context(handlerType: NIOSSLServerHandler.self).close(promise: nil) } catch {
+        do {
+            try pipeline.context(handlerType: NIOSSLServerHandler.self).close(promise: nil)
+        } catch {
             context.close(promise: nil)
         }
     }
@@ -118,8 +122,8 @@ func closeAtOnce(_ context: ChannelHandlerContext) {
 
 /// Formats a peer's address as `address:port`, or as the path of a Unix socket. An IPv4-mapped address such as
 /// `::ffff:10.0.0.1`, which a dual-stack socket reports, is shown as plain IPv4.
-func describe(_ address: SocketAddress) -> String {
+func formatAddress(_ address: SocketAddress) -> String {
     guard var host = address.ipAddress, let port = address.port else { return address.pathname ?? "" }
-    if host.hasPrefix("::ffff:"), host.contains(".") { host.removeFirst(7) }
+    if host.hasPrefix("::ffff:"), host.contains(".") { host.removeFirst("::ffff:".count) }
     return host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"
 }

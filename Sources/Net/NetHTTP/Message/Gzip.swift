@@ -13,21 +13,23 @@ package enum Gzip {
         guard let stream = tern_gzip_new(level) else { return nil }
         defer { tern_zlib_free(stream) }
         var (input, output) = (body, ByteBuffer())
+        // JSON typically shrinks to about an eighth.
         output.reserveCapacity(body.readableBytes / 8)
         while true {
             let length = min(input.readableBytes, pieceBytes)
             let isLast = length == input.readableBytes
-            var (taken, made) = (0, 0)
-            output.writeWithUnsafeMutableBytes(minimumWritableBytes: pieceBytes) { room in
-                made = input.withUnsafeReadableBytes { bytes in
+            var (consumed, produced) = (0, 0)
+            output.writeWithUnsafeMutableBytes(minimumWritableBytes: pieceBytes) { freeSpace in
+                produced = input.withUnsafeReadableBytes { bytes in
                     tern_gzip_some(
-                        stream, bytes.baseAddress, length, isLast ? 1 : 0, &taken, room.baseAddress, pieceBytes)
+                        stream, bytes.baseAddress, length, isLast ? 1 : 0, &consumed, freeSpace.baseAddress, pieceBytes)
                 }
-                return max(0, made)
+                return max(0, produced)
             }
-            if made < 0 { return nil }
-            input.moveReaderIndex(forwardBy: taken)
-            if isLast, input.readableBytes == 0, made < pieceBytes { return output }
+            if produced < 0 { return nil }
+            input.moveReaderIndex(forwardBy: consumed)
+            // zlib has written everything when it no longer fills the output piece.
+            if isLast, input.readableBytes == 0, produced < pieceBytes { return output }
         }
     }
 }

@@ -18,7 +18,7 @@ package final class HTTPBodyStream: AsyncSequence, Sendable {
         let buffer = buffer
         let outcome = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                if let now = buffer.take(orWait: continuation) { continuation.resume(returning: now) }
+                if let available = buffer.next(orWait: continuation) { continuation.resume(returning: available) }
             }
         } onCancel: {
             buffer.cancel()
@@ -31,12 +31,12 @@ package final class HTTPBodyStream: AsyncSequence, Sendable {
 
     /// The whole rest of the body; throws `.tooLarge` above `bytesMax`.
     package func collect(bytesMax: Int) async throws(HTTPClientError) -> ByteBuffer {
-        var whole = ByteBuffer()
+        var body = ByteBuffer()
         while let chunk = try await next() {
-            guard whole.readableBytes + chunk.readableBytes <= bytesMax else { throw .tooLarge(bytesMax) }
-            if whole.readableBytes == 0 { whole = chunk } else { whole.writeImmutableBuffer(chunk) }
+            guard body.readableBytes + chunk.readableBytes <= bytesMax else { throw .tooLarge(bytesMax) }
+            if body.readableBytes == 0 { body = chunk } else { body.writeImmutableBuffer(chunk) }
         }
-        return whole
+        return body
     }
 
     package struct AsyncIterator: AsyncIteratorProtocol {
@@ -54,8 +54,10 @@ final class BodyBuffer: Sendable {
 
     private struct State {
         var chunks: [ByteBuffer] = []
-        var head = 0
-        var bytes = 0
+        /// The index of the first unread chunk.
+        var readIndex = 0
+        var bufferedBytes = 0
+        /// How the body ended; nil while more may come.
         var end: Result<Void, HTTPClientError>?
         var waiter: CheckedContinuation<Outcome, Never>?
         var wantsMore: (@Sendable () -> Void)?
@@ -70,17 +72,17 @@ final class BodyBuffer: Sendable {
     /// Registers the connection's callbacks: `wantsMore` resumes reading, and `cancel` aborts the request. Calls
     /// `cancel` at once if the body has already ended.
     func attach(wantsMore: @escaping @Sendable () -> Void, cancel: @escaping @Sendable () -> Void) {
-        let isOver = state.withLock { state -> Bool in
+        let hasEnded = state.withLock { state -> Bool in
             guard state.end == nil else { return true }
             state.wantsMore = wantsMore
             state.cancel = cancel
             return false
         }
-        if isOver { cancel() }
+        if hasEnded { cancel() }
     }
 
     /// Whether the connection may read on.
-    var hasRoom: Bool { state.withLock { $0.bytes < bytesMax || $0.end != nil } }
+    var hasRoom: Bool { state.withLock { $0.bufferedBytes < bytesMax || $0.end != nil } }
 
     func push(_ bytes: ByteBuffer) {
         guard bytes.readableBytes > 0 else { return }
@@ -91,7 +93,7 @@ final class BodyBuffer: Sendable {
                 return waiter
             }
             state.chunks.append(bytes)
-            state.bytes += bytes.readableBytes
+            state.bufferedBytes += bytes.readableBytes
             return nil
         }
         waiter?.resume(returning: .success(bytes))
@@ -109,28 +111,31 @@ final class BodyBuffer: Sendable {
         waiter?.resume(returning: outcome.map { nil })
     }
 
-    func take(orWait continuation: CheckedContinuation<Outcome, Never>) -> Outcome? {
-        let (outcome, wake) = state.withLock { state -> (Outcome?, (@Sendable () -> Void)?) in
-            if state.head < state.chunks.count {
-                let chunk = state.chunks[state.head]
-                state.head += 1
-                let wasFull = state.bytes >= bytesMax
-                state.bytes -= chunk.readableBytes
-                if state.head == state.chunks.count { (state.chunks, state.head) = ([], 0) }
-                return (.success(chunk), wasFull && state.bytes < bytesMax ? state.wantsMore : nil)
+    /// Returns the next chunk or the end of the body. If neither is there yet, returns nil and resumes `continuation`
+    /// later.
+    func next(orWait continuation: CheckedContinuation<Outcome, Never>) -> Outcome? {
+        let (outcome, resumeReading) = state.withLock { state -> (Outcome?, (@Sendable () -> Void)?) in
+            if state.readIndex < state.chunks.count {
+                let chunk = state.chunks[state.readIndex]
+                state.readIndex += 1
+                let wasFull = state.bufferedBytes >= bytesMax
+                state.bufferedBytes -= chunk.readableBytes
+                if state.readIndex == state.chunks.count { (state.chunks, state.readIndex) = ([], 0) }
+                let hasRoomAgain = wasFull && state.bufferedBytes < bytesMax
+                return (.success(chunk), hasRoomAgain ? state.wantsMore : nil)
             }
             if let end = state.end { return (end.map { nil }, nil) }
             precondition(state.waiter == nil, "an HTTPBodyStream has one reader")
             state.waiter = continuation
             return (nil, nil)
         }
-        wake?()
+        resumeReading?()
         return outcome
     }
 
-    func cancel(_ why: HTTPClientError = .closed("cancelled by the caller")) {
+    func cancel(_ reason: HTTPClientError = .closed("cancelled by the caller")) {
         let cancel = state.withLock { $0.cancel }
-        finish(.failure(why))
+        finish(.failure(reason))
         cancel?()
     }
 }

@@ -25,14 +25,14 @@ package enum HTTPClientError: Error, Equatable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .connect(let why, _): "connect: \(why)"
-        case .tls(let why): "TLS: \(why)"
+        case .connect(let reason, _): "connect: \(reason)"
+        case .tls(let reason): "TLS: \(reason)"
         case .timeout(let what): "timeout: \(what)"
-        case .closed(let why): "connection closed: \(why)"
-        case .malformed(let why): "malformed response: \(why)"
+        case .closed(let reason): "connection closed: \(reason)"
+        case .malformed(let reason): "malformed response: \(reason)"
         case .tooLarge(let bytes): "response above \(bytes) bytes"
         case .refused(let status, let body): "refused with status \(status): \(body)"
-        case .invalidRequest(let why): "invalid request: \(why)"
+        case .invalidRequest(let reason): "invalid request: \(reason)"
         case .busy: "too many requests wait for a connection"
         case .shutdown: "the client was shut down"
         }
@@ -95,7 +95,7 @@ package struct HTTPEndpoint: Sendable, Hashable {
     }
 
     /// Where the TCP connection goes.
-    var dialled: (host: String, port: Int) {
+    var dialAddress: (host: String, port: Int) {
         if let relay = via?.relay { return (relay.host, relay.port) }
         return (via?.host ?? host, via?.port ?? port)
     }
@@ -208,14 +208,14 @@ package struct HTTPClientStream: Sendable {
     package var headers: HTTPHeaders
     /// The major HTTP version: 1 or 2.
     package var version: Int
-    /// Chunks as they arrive; the server is not read while no task takes them. Dropping or cancelling it ends the
-    /// request.
+    /// The chunks as they arrive. Reading from the server pauses while they are not consumed. Dropping or cancelling it
+    /// ends the request.
     package var body: HTTPBodyStream
 
     package func header(_ name: String) -> String? { headers.first(name: name) }
 }
 
-/// The answer to an upgrade: the connection when it was granted, else status and body for relaying.
+/// The response to an upgrade: `connection` is set if the server accepted it; otherwise `body` has its error.
 package struct HTTPUpgradeResponse: Sendable {
     package var status: Int
     package var headers: HTTPHeaders

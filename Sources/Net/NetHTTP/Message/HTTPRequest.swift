@@ -22,25 +22,25 @@ package struct HTTPRequest: Sendable {
     /// The major HTTP version: 1 or 2.
     package var version: Int
     package var remoteAddress: String
-    /// The verified leaf certificate; nil when none was shown or it was refused.
+    /// The verified leaf certificate; nil if the client presented none or it was refused.
     package var clientCertificate: ClientCertificate?
     /// Why the client's certificate was refused, if it was. The service should then answer 401.
     package var clientCertificateFailure: String?
     /// Whether the request came over TLS.
     package var isSecure: Bool
-    /// The `Upgrade` header in lower case on HTTP/1.1 when the connection asks for an upgrade.
-    package var isUpgrade: String?
+    /// The protocol that an HTTP/1.1 request asks to switch to, in lower case, such as `websocket`; otherwise nil.
+    package var upgradeProtocol: String?
     /// The context that `HTTPService.admit` attached to the request before its body arrived.
     package var context: (any Sendable)?
     /// Charges the body's bytes to the server's budget for as long as a copy of the request exists.
-    var share: BodyShare?
+    var reservation: BodyReservation?
 
     package init(
         method: String, target: String, path: String, query: [(name: String, value: String)] = [],
         headers: HTTPHeaders = HTTPHeaders(), body: ByteBuffer = ByteBuffer(), version: Int = 1,
         remoteAddress: String = "",
         clientCertificate: ClientCertificate? = nil, clientCertificateFailure: String? = nil, isSecure: Bool = false,
-        isUpgrade: String? = nil
+        upgradeProtocol: String? = nil
     ) {
         self.method = method
         self.target = target
@@ -53,7 +53,7 @@ package struct HTTPRequest: Sendable {
         self.clientCertificate = clientCertificate
         self.clientCertificateFailure = clientCertificateFailure
         self.isSecure = isSecure
-        self.isUpgrade = isUpgrade
+        self.upgradeProtocol = upgradeProtocol
     }
 
     /// The peer's address without its port and, for IPv6, without the brackets.

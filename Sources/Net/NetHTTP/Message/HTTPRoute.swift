@@ -3,7 +3,7 @@
 import NIOCore
 import NetPKI
 
-/// The address behind an endpoint's name, and the way there.
+/// The address to connect to for an endpoint, and optionally a relay that reaches it.
 package struct HTTPRoute: Sendable, Hashable {
     package var host: String
     package var port: Int

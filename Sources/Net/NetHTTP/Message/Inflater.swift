@@ -3,7 +3,7 @@
 import CDeflate
 import NIOCore
 
-/// Why a compressed body cannot be read.
+/// The compressed data is corrupt, or zlib ran out of memory.
 package struct InflateError: Error { package init() {} }
 
 package final class Inflater {
@@ -25,30 +25,32 @@ package final class Inflater {
 
     /// The next piece; nil when more input is needed.
     package func next() throws(InflateError) -> ByteBuffer? {
-        guard let stream = try begun() else { return nil }
+        guard let stream = try streamIfReady() else { return nil }
         var output = ByteBuffer()
-        var isBad = false
-        output.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytesMax) { room in
-            var taken = 0
-            let made = input.withUnsafeReadableBytes { bytes in
+        var hasFailed = false
+        output.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytesMax) { freeSpace in
+            var consumed = 0
+            let produced = input.withUnsafeReadableBytes { bytes in
                 tern_inflate_some(
-                    stream, bytes.baseAddress, bytes.count, &taken, room.baseAddress,
-                    min(room.count, Self.pieceBytesMax))
+                    stream, bytes.baseAddress, bytes.count, &consumed, freeSpace.baseAddress,
+                    min(freeSpace.count, Self.pieceBytesMax))
             }
-            input.moveReaderIndex(forwardBy: taken)
-            isBad = made < 0
-            return max(0, made)
+            input.moveReaderIndex(forwardBy: consumed)
+            hasFailed = produced < 0
+            return max(0, produced)
         }
-        if isBad { throw InflateError() }
+        if hasFailed { throw InflateError() }
         if input.readableBytes == 0 { input = ByteBuffer() }
         return output.readableBytes > 0 ? output : nil
     }
 
-    private func begun() throws(InflateError) -> OpaquePointer? {
+    /// Returns the zlib stream, and creates it once two bytes have arrived; nil before that.
+    private func streamIfReady() throws(InflateError) -> OpaquePointer? {
         if let stream { return stream }
         guard let first: UInt8 = input.getInteger(at: input.readerIndex), input.readableBytes > 1 else { return nil }
         // 0x1F begins gzip; a zlib header has the method 8 in its low bits; all else is bare deflate.
-        stream = tern_inflate_body_new(first == 0x1F || first & 0x0F == 8 ? 0 : 1)
+        let hasHeader = first == 0x1F || (first & 0x0F) == 8
+        stream = tern_inflate_body_new(hasHeader ? 0 : 1)
         guard let stream else { throw InflateError() }
         return stream
     }

@@ -10,15 +10,15 @@ package struct RequestTarget: Sendable {
     package init?(_ target: String) {
         let text = Self.withoutAuthority(target)
         let end = text.utf8.firstIndex(of: UInt8(ascii: "#")) ?? text.endIndex
-        let mark = text.utf8[..<end].firstIndex(of: UInt8(ascii: "?")) ?? end
-        guard let path = percentDecode(text[..<mark], plusIsSpace: false) else { return nil }
+        let questionMark = text.utf8[..<end].firstIndex(of: UInt8(ascii: "?")) ?? end
+        guard let path = percentDecode(text[..<questionMark], plusIsSpace: false) else { return nil }
         self.path = path
         query = []
-        guard mark < end else { return }
-        for part in text[text.utf8.index(after: mark)..<end].split(separator: "&") {
-            let sign = part.utf8.firstIndex(of: UInt8(ascii: "="))
-            let value = sign.map { part[part.utf8.index(after: $0)...] } ?? ""
-            guard let name = percentDecode(part[..<(sign ?? part.endIndex)], plusIsSpace: true),
+        guard questionMark < end else { return }
+        for part in text[text.utf8.index(after: questionMark)..<end].split(separator: "&") {
+            let equalsSign = part.utf8.firstIndex(of: UInt8(ascii: "="))
+            let value = equalsSign.map { part[part.utf8.index(after: $0)...] } ?? ""
+            guard let name = percentDecode(part[..<(equalsSign ?? part.endIndex)], plusIsSpace: true),
                 let value = percentDecode(value, plusIsSpace: true)
             else { return nil }
             query.append((name, value))
@@ -48,7 +48,7 @@ package func percentDecode(_ text: Substring, plusIsSpace: Bool) -> String? {
         switch byte {
         case UInt8(ascii: "%"):
             guard let high = rest.next().flatMap(hexValue), let low = rest.next().flatMap(hexValue) else { return nil }
-            bytes.append(high << 4 | low)
+            bytes.append((high << 4) | low)
         case UInt8(ascii: "+") where plusIsSpace: bytes.append(UInt8(ascii: " "))
         default: bytes.append(byte)
         }
@@ -58,14 +58,14 @@ package func percentDecode(_ text: Substring, plusIsSpace: Bool) -> String? {
 
 /// Encodes everything but unreserved characters (and `keeping`) for use in a path segment or a query value.
 package func percentEncode(_ text: String, keeping: String = "") -> String {
-    let kept = Set("-._~".utf8).union(keeping.utf8)
-    let digits = Array("0123456789ABCDEF".utf8)
+    let unescaped = Set("-._~".utf8).union(keeping.utf8)
+    let hexDigits = Array("0123456789ABCDEF".utf8)
     var bytes: [UInt8] = []
     for byte in text.utf8 {
         switch byte {
-        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: bytes.append(byte)
-        case _ where kept.contains(byte): bytes.append(byte)
-        default: bytes += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: bytes.append(byte)  // 0-9, A-Z, a-z
+        case _ where unescaped.contains(byte): bytes.append(byte)
+        default: bytes += [UInt8(ascii: "%"), hexDigits[Int(byte >> 4)], hexDigits[Int(byte & 0x0F)]]
         }
     }
     return String(decoding: bytes, as: UTF8.self)
@@ -73,9 +73,9 @@ package func percentEncode(_ text: String, keeping: String = "") -> String {
 
 private func hexValue(_ byte: UInt8) -> UInt8? {
     switch byte {
-    case 0x30...0x39: byte &- 0x30
-    case 0x41...0x46: byte &- 0x37
-    case 0x61...0x66: byte &- 0x57
+    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte &- UInt8(ascii: "0")
+    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte &- UInt8(ascii: "A") &+ 10
+    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte &- UInt8(ascii: "a") &+ 10
     default: nil
     }
 }

@@ -2,21 +2,21 @@
 
 package struct HealthResults: Sendable {
     package let registry = MetricsRegistry()
-    private let last: MetricFamily
-    private let all: MetricFamily
+    private let lastResult: MetricFamily
+    private let resultCounts: MetricFamily
 
     package init() {
-        last = registry.gauge(
+        lastResult = registry.gauge(
             "kubernetes_healthcheck", help: "The last result of a health check: 1 is good.", labels: ["name", "type"])
-        all = registry.counter(
+        resultCounts = registry.counter(
             "kubernetes_healthchecks_total", help: "Results of health checks.", labels: ["name", "type", "status"])
         // Registers only the start time. Other process metrics would collide with those of `/metrics`, and Prometheus
         // would drop samples.
-        ProcessMetrics.registerStart(registry)
+        ProcessMetrics.registerStartTime(registry)
     }
 
-    package func note(_ name: String, of type: String, isGood: Bool) {
-        last.set(isGood ? 1 : 0, [name, type])
-        all.add(1, [name, type, isGood ? "success" : "error"])
+    package func record(_ name: String, of type: String, isGood: Bool) {
+        lastResult.set(isGood ? 1 : 0, [name, type])
+        resultCounts.add(1, [name, type, isGood ? "success" : "error"])
     }
 }

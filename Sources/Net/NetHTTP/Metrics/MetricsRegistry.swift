@@ -1,4 +1,4 @@
-// Counters, gauges and histograms with label values, rendered as Prometheus text 0.0.4. Passed down by initialisers. An
+// Counters, gauges and histograms with label values, rendered as Prometheus text 0.0.4. There is no global registry. An
 // update takes one short lock of its own family. It must never grow without bound: each family has a limit of series.
 import NIOPosix
 import Synchronization
@@ -25,14 +25,14 @@ package final class MetricsRegistry: Sendable {
     }
 
     /// Called before each rendering, to set gauges.
-    package func onCollect(_ f: @escaping @Sendable () -> Void) { collectors.withLock { $0.append(f) } }
+    package func onCollect(_ callback: @escaping @Sendable () -> Void) { collectors.withLock { $0.append(callback) } }
 
     private func family(_ name: String, _ help: String, _ labels: [String], _ kind: MetricFamily.Kind) -> MetricFamily {
         families.withLock { families in
-            if let known = families.first(where: { $0.name == name }) { return known }
-            let made = MetricFamily(name: name, help: help, labels: labels, kind: kind)
-            families.append(made)
-            return made
+            if let existing = families.first(where: { $0.name == name }) { return existing }
+            let created = MetricFamily(name: name, help: help, labels: labels, kind: kind)
+            families.append(created)
+            return created
         }
     }
 
@@ -79,7 +79,7 @@ package final class MetricFamily: Sendable {
     private let labels: [String]
     private let kind: Kind
     private let series = Mutex<[[String]: Series]>([:])
-    private let tallies = Mutex<[[String]: MetricTally]>([:])
+    private let tallies = Mutex<[[String]: SeriesCounter]>([:])
 
     init(name: String, help: String, labels: [String], kind: Kind) {
         self.name = name
@@ -92,17 +92,17 @@ package final class MetricFamily: Sendable {
     package func add(_ amount: Double = 1, _ values: [String] = []) { update(values) { $0.value += amount } }
 
     /// One series of a counter, for a caller that counts very often: the label values are looked up only once.
-    package func tally(_ values: [String]) -> MetricTally {
+    package func tally(_ values: [String]) -> SeriesCounter {
         tallies.withLock { tallies in
-            if let known = tallies[values] { return known }
-            let made = MetricTally()
-            if tallies.count < Self.seriesMax { tallies[values] = made }
-            return made
+            if let existing = tallies[values] { return existing }
+            let created = SeriesCounter()
+            if tallies.count < Self.seriesMax { tallies[values] = created }
+            return created
         }
     }
 
     /// Moves the counts of the tallies into their series.
-    private func addTallies() {
+    private func flushTallies() {
         for (values, tally) in tallies.withLock({ $0 }) {
             let count = tally.count.exchange(0, ordering: .relaxed)
             if count > 0 { add(Double(count), values) }
@@ -138,10 +138,10 @@ package final class MetricFamily: Sendable {
 
     /// The value of a counter or gauge, the count of a histogram; 0 when there is none.
     package func value(_ values: [String] = []) -> Double {
-        addTallies()
-        let one = series.withLock { $0[values] }
-        if case .histogram = kind { return Double(one?.count ?? 0) }
-        return one?.value ?? 0
+        flushTallies()
+        let entry = series.withLock { $0[values] }
+        if case .histogram = kind { return Double(entry?.count ?? 0) }
+        return entry?.value ?? 0
     }
 
     /// The series of a histogram by their label values. The bucket counts are not cumulative.
@@ -158,16 +158,16 @@ package final class MetricFamily: Sendable {
     }
 
     func render(into text: inout String) {
-        addTallies()
-        let all = series.withLock { $0 }
-        guard !all.isEmpty else { return }
+        flushTallies()
+        let allSeries = series.withLock { $0 }
+        guard !allSeries.isEmpty else { return }
         text += "# HELP \(name) \(escaped(help, quotes: false))\n# TYPE \(name) \(typeName)\n"
-        let sorted = all.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        for (values, one) in sorted {
+        let sorted = allSeries.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        for (values, entry) in sorted {
             if case .histogram(let bounds) = kind {
-                renderHistogram(bounds, values, one, into: &text)
+                renderHistogram(bounds, values, entry, into: &text)
             } else {
-                text += "\(name)\(Self.braced(labelPairs(values))) \(number(one.value))\n"
+                text += "\(name)\(Self.braced(labelPairs(values))) \(formatNumber(entry.value))\n"
             }
         }
     }
@@ -180,18 +180,18 @@ package final class MetricFamily: Sendable {
         }
     }
 
-    private func renderHistogram(_ bounds: [Double], _ values: [String], _ one: Series, into text: inout String) {
+    private func renderHistogram(_ bounds: [Double], _ values: [String], _ entry: Series, into text: inout String) {
         let pairs = labelPairs(values)
-        let start = "\(name)_bucket{\(pairs.map { $0 + "," }.joined())le=\""
+        let bucketPrefix = "\(name)_bucket{\(pairs.map { $0 + "," }.joined())le=\""
         var total: UInt64 = 0
-        for (bound, count) in zip(bounds, one.buckets) {
+        for (bound, count) in zip(bounds, entry.buckets) {
             total += count
-            text += start
-            text += "\(number(bound))\"} \(total)\n"
+            text += bucketPrefix
+            text += "\(formatNumber(bound))\"} \(total)\n"
         }
-        text += "\(start)+Inf\"} \(one.count)\n"
+        text += "\(bucketPrefix)+Inf\"} \(entry.count)\n"
         let labels = Self.braced(pairs)
-        text += "\(name)_sum\(labels) \(number(one.sum))\n\(name)_count\(labels) \(one.count)\n"
+        text += "\(name)_sum\(labels) \(formatNumber(entry.sum))\n\(name)_count\(labels) \(entry.count)\n"
     }
 
     private func labelPairs(_ values: [String]) -> [String] {
@@ -201,19 +201,21 @@ package final class MetricFamily: Sendable {
     private static func braced(_ pairs: [String]) -> String { pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}" }
 }
 
-/// Counts for one series of a counter, without a lock.
-package final class MetricTally: Sendable {
+/// A lock-free counter for one series. Its count is added to the series whenever the family is read.
+package final class SeriesCounter: Sendable {
     fileprivate let count = Atomic<Int>(0)
 
     package func increment() { count.wrappingAdd(1, ordering: .relaxed) }
 }
 
-private func number(_ value: Double) -> String {
+/// Formats a sample value. Whole numbers that a `Double` holds exactly are written without a fraction.
+private func formatNumber(_ value: Double) -> String {
     if value == value.rounded() && abs(value) < 1e15 { return String(Int64(value)) }
     if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }
     return value.isNaN ? "NaN" : "\(value)"
 }
 
+/// Escapes backslashes and line breaks. With `quotes`, for a label value, it also escapes double quotes.
 private func escaped(_ text: String, quotes: Bool) -> String {
     var result = ""
     // By scalar, because CR LF is a single `Character`.

@@ -1,8 +1,8 @@
-// SPDY/3.1 frames (draft 3.1 §2) as values: bytes in, frames out, frames to bytes. Header blocks stay compressed
+// Encodes and decodes SPDY/3.1 frames (draft 3.1 §2). No I/O. Header blocks stay compressed
 // here. It must never trap on what the peer sends.
 import NIOCore
 
-/// One frame. Unused kinds are `.other`.
+/// One frame. `isLast` is the FIN flag, and `block` a compressed header block. Unused kinds are `.other`.
 enum SPDYFrame: Equatable {
     case data(stream: UInt32, isLast: Bool, ByteBuffer)
     case synStream(stream: UInt32, isLast: Bool, block: ByteBuffer)
@@ -19,7 +19,34 @@ enum SPDYFrame: Equatable {
 }
 
 /// Why a byte stream is not SPDY.
-enum SPDYFault: Error { case malformed, tooLarge }
+enum SPDYFrameError: Error { case malformed, tooLarge }
+
+/// The type numbers of control frames.
+private enum ControlKind {
+    static let synStream: UInt16 = 1
+    static let synReply: UInt16 = 2
+    static let reset: UInt16 = 3
+    static let settings: UInt16 = 4
+    /// Unused since SPDY/3.
+    static let noop: UInt16 = 5
+    static let ping: UInt16 = 6
+    static let goAway: UInt16 = 7
+    static let headers: UInt16 = 8
+    static let windowUpdate: UInt16 = 9
+}
+
+/// A frame header is two 32-bit words. The first is a data frame's stream ID, or the control bit, the version (15 bits)
+/// and the type (16 bits). The second is the flags (8 bits) and the payload's length (24 bits).
+private enum FrameLayout {
+    static let headerBytes = 8
+    static let controlBit: UInt32 = 0x8000_0000
+    static let version: UInt32 = 3
+    /// The first 16 bits of every control frame.
+    static let controlBitAndVersion: UInt16 = 0x8003
+    static let finFlag: UInt32 = 0x0100_0000
+    static let low24Bits: UInt32 = 0x00FF_FFFF
+    static let low31Bits: UInt32 = 0x7FFF_FFFF
+}
 
 struct SPDYDecoder {
     static let frameBytesMax = 1 << 20
@@ -34,49 +61,52 @@ struct SPDYDecoder {
         }
     }
 
-    mutating func next() throws(SPDYFault) -> SPDYFrame? {
+    mutating func next() throws(SPDYFrameError) -> SPDYFrame? {
         guard let first: UInt32 = input.getInteger(at: input.readerIndex),
             let second: UInt32 = input.getInteger(at: input.readerIndex + 4)
         else { return nil }
-        let length = Int(second & 0x00FF_FFFF)
+        let length = Int(second & FrameLayout.low24Bits)
         guard length <= Self.frameBytesMax else { throw .tooLarge }
-        guard input.readableBytes >= 8 + length else { return nil }
-        input.moveReaderIndex(forwardBy: 8)
+        guard input.readableBytes >= FrameLayout.headerBytes + length else { return nil }
+        input.moveReaderIndex(forwardBy: FrameLayout.headerBytes)
         guard var payload = input.readSlice(length: length) else { return nil }
-        let isLast = second >> 24 & 1 == 1
-        if first & 0x8000_0000 == 0 { return .data(stream: first, isLast: isLast, payload) }
-        guard first >> 16 & 0x7FFF == 3 else { throw .malformed }
-        guard let frame = Self.control(UInt16(first & 0xFFFF), isLast, &payload) else { throw .malformed }
+        let isLast = (second & FrameLayout.finFlag) != 0
+        if (first & FrameLayout.controlBit) == 0 { return .data(stream: first, isLast: isLast, payload) }
+        let version = (first & FrameLayout.low31Bits) >> 16
+        guard version == FrameLayout.version else { throw .malformed }
+        guard let frame = Self.decodeControl(UInt16(first & 0xFFFF), isLast, &payload) else { throw .malformed }
         return frame
     }
 
-    private static func control(_ kind: UInt16, _ isLast: Bool, _ payload: inout ByteBuffer) -> SPDYFrame? {
-        if kind == 4 { return settings(&payload) }
-        guard kind < 10, let id: UInt32 = payload.readInteger() else {
-            return kind < 10 && kind != 5 ? nil : .other(kind: kind)
-        }
-        let stream = id & 0x7FFF_FFFF
+    /// Decodes the payload of a control frame; nil if it is malformed.
+    private static func decodeControl(_ kind: UInt16, _ isLast: Bool, _ payload: inout ByteBuffer) -> SPDYFrame? {
+        if kind == ControlKind.settings { return settings(&payload) }
+        if kind == ControlKind.noop || kind > ControlKind.windowUpdate { return .other(kind: kind) }
+        guard let id: UInt32 = payload.readInteger() else { return nil }
+        let stream = id & FrameLayout.low31Bits
         switch kind {
-        case 1:
+        case ControlKind.synStream:
+            // Skips the associated stream ID, the priority and the slot.
             guard payload.readBytes(length: 6) != nil else { return nil }
             return .synStream(stream: stream, isLast: isLast, block: payload)
-        case 2: return .synReply(stream: stream, isLast: isLast, block: payload)
-        case 8: return .headers(stream: stream, isLast: isLast, block: payload)
-        case 3: return payload.readInteger().map { .reset(stream: stream, status: $0) }
-        case 6: return .ping(id: id)
-        case 7: return .goAway(lastStream: stream)
-        case 9: return payload.readInteger().map { .windowUpdate(stream: stream, delta: $0 & 0x7FFF_FFFF) }
+        case ControlKind.synReply: return .synReply(stream: stream, isLast: isLast, block: payload)
+        case ControlKind.headers: return .headers(stream: stream, isLast: isLast, block: payload)
+        case ControlKind.reset: return payload.readInteger().map { .reset(stream: stream, status: $0) }
+        case ControlKind.ping: return .ping(id: id)
+        case ControlKind.goAway: return .goAway(lastStream: stream)
+        case ControlKind.windowUpdate: return payload.readInteger().map { .windowUpdate(stream: stream, delta: $0 & FrameLayout.low31Bits) }
         default: return .other(kind: kind)
         }
     }
 
     private static func settings(_ payload: inout ByteBuffer) -> SPDYFrame? {
+        // Each setting has 8 bytes: flags, a 24-bit ID and a 32-bit value.
         guard let count: UInt32 = payload.readInteger(), Int(count) * 8 == payload.readableBytes else { return nil }
-        var all: [(id: UInt32, value: UInt32)] = []
+        var entries: [(id: UInt32, value: UInt32)] = []
         while let id: UInt32 = payload.readInteger(), let value: UInt32 = payload.readInteger() {
-            all.append((id & 0x00FF_FFFF, value))
+            entries.append((id & FrameLayout.low24Bits, value))
         }
-        return .settings(all)
+        return .settings(entries)
     }
 }
 
@@ -85,36 +115,38 @@ extension ByteBuffer {
         switch frame {
         case .data(let stream, let isLast, let bytes):
             writeInteger(stream)
-            writeInteger((isLast ? 0x0100_0000 : 0) | UInt32(bytes.readableBytes))
+            writeInteger((isLast ? FrameLayout.finFlag : 0) | UInt32(bytes.readableBytes))
             writeImmutableBuffer(bytes)
         case .synStream(let stream, let isLast, let block):
-            writeControl(1, isLast: isLast, length: 10 + block.readableBytes)
+            // The ID is followed by an associated stream ID (none), and the priority and slot (0): 10 bytes in all.
+            writeControl(ControlKind.synStream, isLast: isLast, length: 10 + block.readableBytes)
             writeMultipleIntegers(stream, UInt32(0), UInt16(0))
             writeImmutableBuffer(block)
-        case .synReply(let stream, let isLast, let block): writeBlock(2, stream, isLast, block)
-        case .headers(let stream, let isLast, let block): writeBlock(8, stream, isLast, block)
+        case .synReply(let stream, let isLast, let block): writeBlock(ControlKind.synReply, stream, isLast, block)
+        case .headers(let stream, let isLast, let block): writeBlock(ControlKind.headers, stream, isLast, block)
         case .reset(let stream, let status):
-            writeControl(3, isLast: false, length: 8)
+            writeControl(ControlKind.reset, isLast: false, length: 8)
             writeMultipleIntegers(stream, status)
-        case .settings(let all):
-            writeControl(4, isLast: false, length: 4 + 8 * all.count)
-            writeInteger(UInt32(all.count))
-            for one in all { writeMultipleIntegers(one.id, one.value) }
+        case .settings(let entries):
+            writeControl(ControlKind.settings, isLast: false, length: 4 + 8 * entries.count)
+            writeInteger(UInt32(entries.count))
+            for entry in entries { writeMultipleIntegers(entry.id, entry.value) }
         case .ping(let id):
-            writeControl(6, isLast: false, length: 4)
+            writeControl(ControlKind.ping, isLast: false, length: 4)
             writeInteger(id)
         case .goAway(let last):
-            writeControl(7, isLast: false, length: 8)
+            writeControl(ControlKind.goAway, isLast: false, length: 8)
             writeMultipleIntegers(last, UInt32(0))
         case .windowUpdate(let stream, let delta):
-            writeControl(9, isLast: false, length: 8)
+            writeControl(ControlKind.windowUpdate, isLast: false, length: 8)
             writeMultipleIntegers(stream, delta)
         case .other: break
         }
     }
 
     private mutating func writeControl(_ kind: UInt16, isLast: Bool, length: Int) {
-        writeMultipleIntegers(UInt16(0x8003), kind, (isLast ? UInt32(0x0100_0000) : 0) | UInt32(length))
+        let flags: UInt32 = isLast ? FrameLayout.finFlag : 0
+        writeMultipleIntegers(FrameLayout.controlBitAndVersion, kind, flags | UInt32(length))
     }
 
     private mutating func writeBlock(_ kind: UInt16, _ stream: UInt32, _ isLast: Bool, _ block: ByteBuffer) {

@@ -41,25 +41,27 @@ enum SPDYHeaderError: Error { case compression, malformed }
 /// it.
 final class SPDYHeaderCoder {
     static let blockBytesMax = 64 << 10
+    private static let headersMax: UInt32 = 1024
+    /// Extra output space, because compression can make a small block larger.
+    private static let compressionSlackBytes = 1024
 
     private let deflater: OpaquePointer
     private let inflater: OpaquePointer
+    private let dictionary: UnsafeMutablePointer<UInt8>
 
     init?() {
         // The dictionary's storage must outlive the inflater, which reads it at the first block.
-        let kept = UnsafeMutablePointer<UInt8>.allocate(capacity: spdyDictionary.count)
-        kept.initialize(from: spdyDictionary, count: spdyDictionary.count)
-        dictionary = kept
-        guard let deflater = tern_deflate_new(kept, spdyDictionary.count),
-            let inflater = tern_inflate_new(kept, spdyDictionary.count)
+        let dictionaryCopy = UnsafeMutablePointer<UInt8>.allocate(capacity: spdyDictionary.count)
+        dictionaryCopy.initialize(from: spdyDictionary, count: spdyDictionary.count)
+        dictionary = dictionaryCopy
+        guard let deflater = tern_deflate_new(dictionaryCopy, spdyDictionary.count),
+            let inflater = tern_inflate_new(dictionaryCopy, spdyDictionary.count)
         else {
             return nil
         }
         self.deflater = deflater
         self.inflater = inflater
     }
-
-    private let dictionary: UnsafeMutablePointer<UInt8>
 
     deinit {
         tern_zlib_free(deflater)
@@ -76,25 +78,27 @@ final class SPDYHeaderCoder {
             plain.writeInteger(UInt32(value.utf8.count))
             plain.writeString(value)
         }
-        return try run(plain, sizeMax: plain.readableBytes + 1024) { tern_deflate_block(deflater, $0, $1, $2, $3) }
+        return try run(plain, sizeMax: plain.readableBytes + Self.compressionSlackBytes) { tern_deflate_block(deflater, $0, $1, $2, $3) }
     }
 
     func decompress(_ block: ByteBuffer) throws(SPDYHeaderError) -> [(String, String)] {
         var plain = try run(block, sizeMax: Self.blockBytesMax) { tern_inflate_block(inflater, $0, $1, $2, $3) }
-        guard let count: UInt32 = plain.readInteger(), count <= 1024 else { throw .malformed }
+        guard let count: UInt32 = plain.readInteger(), count <= Self.headersMax else { throw .malformed }
         var headers: [(String, String)] = []
         for _ in 0..<count {
-            guard let name = text(&plain), let value = text(&plain) else { throw .malformed }
+            guard let name = readString(&plain), let value = readString(&plain) else { throw .malformed }
             headers.append((name, value))
         }
         return headers
     }
 
-    private func text(_ bytes: inout ByteBuffer) -> String? {
+    private func readString(_ bytes: inout ByteBuffer) -> String? {
         guard let length: UInt32 = bytes.readInteger(), Int(length) <= bytes.readableBytes else { return nil }
         return bytes.readString(length: Int(length))
     }
 
+    /// Runs a zlib function over the input. `coder` gets the input and output buffers with their sizes, and returns the
+    /// number of bytes written, or a negative number on failure.
     private func run(
         _ input: ByteBuffer, sizeMax: Int,
         _ coder: (UnsafePointer<UInt8>?, Int, UnsafeMutablePointer<UInt8>?, Int) -> Int

@@ -1,15 +1,22 @@
-// A SPDY/3.1 client session over a taken-over connection: streams with headers, data, half-close and reset, as
-// containerd's and the kubelet's streaming servers speak it. Flow control is not part of that dialect (spdystream
+// A SPDY/3.1 client session on an upgraded HTTP connection: streams with headers, data, half-close and reset, as
+// containerd's and the kubelet's streaming servers speak it. They have no flow control (their library, spdystream,
 // neither sends nor obeys window updates), so back-pressure is the connection's own: pausing one stream pauses all.
 // Safe from any thread; callbacks run on the connection's event loop.
 import NIOCore
 import Synchronization
 
+/// The status codes of RST_STREAM that are sent.
+private enum ResetStatus {
+    static let refusedStream: UInt32 = 3
+    static let cancel: UInt32 = 5
+}
+
 /// One stream of a session.
 package final class SPDYStream: Sendable {
     private struct State {
         var receive: (@Sendable (ByteBuffer) -> Void)?
-        var waiting: [ByteBuffer] = []
+        /// Received data that was not yet passed to `receive`.
+        var undelivered: [ByteBuffer] = []
         var isInputClosed = false
         var isReset = false
         var hasSentEnd = false
@@ -46,25 +53,25 @@ package final class SPDYStream: Sendable {
 
     package func reset() {
         state.withLock { $0.isReset = true }
-        session.write(.reset(stream: id, status: 5))
-        session.forget(id)
+        session.write(.reset(stream: id, status: ResetStatus.cancel))
+        session.removeStream(id)
     }
 
     /// Receives the peer's data; data that arrived before waits.
-    package func onReceive(_ f: @escaping @Sendable (ByteBuffer) -> Void) {
-        state.withLock { $0.receive = f }
-        session.onLoop { self.deliver() }
+    package func onReceive(_ callback: @escaping @Sendable (ByteBuffer) -> Void) {
+        state.withLock { $0.receive = callback }
+        session.runOnEventLoop { self.deliver() }
     }
 
-    /// Calls `f` once when the peer closed its side, reset the stream, or the connection is gone.
-    package func onEnd(_ f: @escaping @Sendable () -> Void) {
-        state.withLock { $0.endCallbacks.append(f) }
-        session.onLoop { self.deliver() }
+    /// Calls `callback` once when the peer closed its side, reset the stream, or the connection is gone.
+    package func onEnd(_ callback: @escaping @Sendable () -> Void) {
+        state.withLock { $0.endCallbacks.append(callback) }
+        session.runOnEventLoop { self.deliver() }
     }
 
     func received(_ bytes: ByteBuffer, isLast: Bool) {
         state.withLock { state in
-            if bytes.readableBytes > 0 && !state.isInputClosed { state.waiting.append(bytes) }
+            if bytes.readableBytes > 0 && !state.isInputClosed { state.undelivered.append(bytes) }
             if isLast { state.isInputClosed = true }
         }
         deliver()
@@ -81,14 +88,14 @@ package final class SPDYStream: Sendable {
     private func deliver() {
         while true {
             let next = state.withLock { state -> (@Sendable (ByteBuffer) -> Void, ByteBuffer)? in
-                guard let receive = state.receive, !state.waiting.isEmpty else { return nil }
-                return (receive, state.waiting.removeFirst())
+                guard let receive = state.receive, !state.undelivered.isEmpty else { return nil }
+                return (receive, state.undelivered.removeFirst())
             }
             guard let (receive, bytes) = next else { break }
             receive(bytes)
         }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            guard state.isInputClosed, state.waiting.isEmpty else { return [] }
+            guard state.isInputClosed, state.undelivered.isEmpty else { return [] }
             defer { state.endCallbacks = [] }
             return state.endCallbacks
         }
@@ -101,6 +108,7 @@ package final class SPDYSession: Sendable {
     private struct State {
         var decoder = SPDYDecoder()
         var streams: [UInt32: SPDYStream] = [:]
+        /// A client uses odd stream IDs.
         var nextID: UInt32 = 1
         var isClosed = false
         var closeCallbacks: [@Sendable () -> Void] = []
@@ -109,6 +117,7 @@ package final class SPDYSession: Sendable {
     /// The maximum size of one frame's data.
     static let dataBytesMax = 64 << 10
     static let streamsMax = 256
+    private static let streamIDMax: UInt32 = 0x7FFF_FFFF
 
     private let raw: RawConnection
     private let state = Mutex(State())
@@ -136,7 +145,7 @@ package final class SPDYSession: Sendable {
     /// Opens a stream with these headers (`streamType`, ...). nil when the session is closed or has too many.
     package func open(_ headers: [(String, String)]) -> SPDYStream? {
         let stream = state.withLock { state -> SPDYStream? in
-            guard !state.isClosed, state.streams.count < Self.streamsMax, state.nextID < 0x7FFF_FFFF else { return nil }
+            guard !state.isClosed, state.streams.count < Self.streamsMax, state.nextID < Self.streamIDMax else { return nil }
             let stream = SPDYStream(id: state.nextID, session: self)
             state.streams[stream.id] = stream
             state.nextID += 2
@@ -144,16 +153,16 @@ package final class SPDYSession: Sendable {
         }
         guard let stream else { return nil }
         if raw.eventLoop.inEventLoop {
-            announce(stream, headers)
+            sendSynStream(stream, headers)
         } else {
-            raw.eventLoop.execute { self.announce(stream, headers) }
+            raw.eventLoop.execute { self.sendSynStream(stream, headers) }
         }
         return stream
     }
 
     /// Sends a stream's SYN_STREAM frame. Runs on the event loop, so that header blocks are compressed in the order in
     /// which they are sent.
-    private func announce(_ stream: SPDYStream, _ headers: [(String, String)]) {
+    private func sendSynStream(_ stream: SPDYStream, _ headers: [(String, String)]) {
         do throws(SPDYHeaderError) {
             write(.synStream(stream: stream.id, isLast: false, block: try coder.value.compress(headers)))
         } catch {
@@ -167,45 +176,45 @@ package final class SPDYSession: Sendable {
         raw.close()
     }
 
-    /// Calls `f` exactly once when the connection is closed.
-    package func onClose(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
-            if !state.isClosed { state.closeCallbacks.append(f) }
+    /// Calls `callback` exactly once when the connection is closed.
+    package func onClose(_ callback: @escaping @Sendable () -> Void) {
+        let shouldCallNow = state.withLock { state -> Bool in
+            if !state.isClosed { state.closeCallbacks.append(callback) }
             return state.isClosed
         }
-        if isNow { onLoop(f) }
+        if shouldCallNow { runOnEventLoop(callback) }
     }
 
     package var eventLoop: any EventLoop { raw.eventLoop }
     package var pendingBytes: Int { raw.pendingBytes }
     package var isWritable: Bool { raw.isWritable }
-    package func onWritable(_ f: @escaping @Sendable () -> Void) { raw.onWritable(f) }
+    package func onWritable(_ callback: @escaping @Sendable () -> Void) { raw.onWritable(callback) }
     package func pauseReading() { raw.pauseReading() }
     package func resumeReading() { raw.resumeReading() }
 
-    func onLoop(_ f: @escaping @Sendable () -> Void) { raw.eventLoop.execute(f) }
-    func forget(_ id: UInt32) { state.withLock { $0.streams[id] = nil } }
+    func runOnEventLoop(_ callback: @escaping @Sendable () -> Void) { raw.eventLoop.execute(callback) }
+    func removeStream(_ id: UInt32) { state.withLock { $0.streams[id] = nil } }
 
     /// A stream's data goes out after its SYN_STREAM, because both pass the event loop in order.
     func write(_ frame: SPDYFrame) {
-        var made = ByteBuffer()
-        made.writeSPDY(frame)
-        let bytes = made
+        var encoded = ByteBuffer()
+        encoded.writeSPDY(frame)
+        let bytes = encoded
         if raw.eventLoop.inEventLoop { raw.send(bytes) } else { raw.eventLoop.execute { self.raw.send(bytes) } }
     }
 
     private func received(_ bytes: ByteBuffer) {
         state.withLock { $0.decoder.feed(bytes) }
-        do throws(SPDYFault) {
+        do throws(SPDYFrameError) {
             while let frame = try nextFrame() { handle(frame) }
         } catch {
             raw.abort()
         }
     }
 
-    private func nextFrame() throws(SPDYFault) -> SPDYFrame? {
-        try state.withLock { state -> Result<SPDYFrame?, SPDYFault> in
-            do throws(SPDYFault) { return .success(try state.decoder.next()) } catch { return .failure(error) }
+    private func nextFrame() throws(SPDYFrameError) -> SPDYFrame? {
+        try state.withLock { state -> Result<SPDYFrame?, SPDYFrameError> in
+            do throws(SPDYFrameError) { return .success(try state.decoder.next()) } catch { return .failure(error) }
         }.get()
     }
 
@@ -215,22 +224,24 @@ package final class SPDYSession: Sendable {
         switch frame {
         case .data(let id, let isLast, let bytes): stream(id)?.received(bytes, isLast: isLast)
         case .synReply(let id, let isLast, let block), .headers(let id, let isLast, let block):
-            pass(id, isLast, block)
+            discardHeaderBlock(block, stream: id, isLast: isLast)
         case .synStream(let id, _, let block):
             // The peer may not open streams.
-            pass(id, false, block)
-            write(.reset(stream: id, status: 3))
+            discardHeaderBlock(block, stream: id, isLast: false)
+            write(.reset(stream: id, status: ResetStatus.refusedStream))
         case .reset(let id, _):
             stream(id)?.ended()
-            forget(id)
-        case .ping(let id): if id % 2 == 0 { write(.ping(id: id)) }
+            removeStream(id)
+        case .ping(let id):
+            // The server's pings have even IDs, and are echoed.
+            if id % 2 == 0 { write(.ping(id: id)) }
         case .settings, .windowUpdate, .goAway, .other: break
         }
     }
 
     /// Decompresses and discards a header block. The peer's headers are not needed, but later blocks depend on this
     /// one.
-    private func pass(_ id: UInt32, _ isLast: Bool, _ block: ByteBuffer) {
+    private func discardHeaderBlock(_ block: ByteBuffer, stream id: UInt32, isLast: Bool) {
         do throws(SPDYHeaderError) {
             _ = try coder.value.decompress(block)
             if isLast { stream(id)?.received(ByteBuffer(), isLast: true) }

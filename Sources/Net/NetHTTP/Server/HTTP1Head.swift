@@ -2,7 +2,7 @@
 // must never break out of its line.
 import NIOCore
 
-/// Reason phrases of the statuses in use; clients read the number.
+/// The reason phrase of a status. Rare statuses get a placeholder, because clients read only the number.
 func reasonPhrase(_ status: Int) -> StaticString {
     switch status {
     case 100: "Continue"
@@ -41,8 +41,8 @@ func reasonPhrase(_ status: Int) -> StaticString {
 }
 
 extension ByteBuffer {
-    mutating func writeResponseHead(status: Int, headers: [(String, String)], http10: Bool = false) {
-        writeStaticString(http10 ? "HTTP/1.0 " : "HTTP/1.1 ")
+    mutating func writeResponseHead(status: Int, headers: [(String, String)], isHTTP10: Bool = false) {
+        writeStaticString(isHTTP10 ? "HTTP/1.0 " : "HTTP/1.1 ")
         writeString(String(status))
         writeStaticString(" ")
         writeStaticString(reasonPhrase(status))
@@ -59,8 +59,9 @@ extension ByteBuffer {
 
     /// Writes the text with control characters replaced by spaces.
     private mutating func writeOneLine(_ text: String) {
-        if text.utf8.contains(where: { $0 < 0x20 && $0 != 9 }) {
-            writeBytes(text.utf8.map { $0 < 0x20 ? 0x20 : $0 })
+        let (space, tab) = (UInt8(ascii: " "), UInt8(ascii: "\t"))
+        if text.utf8.contains(where: { $0 < space && $0 != tab }) {
+            writeBytes(text.utf8.map { $0 < space ? space : $0 })
         } else {
             writeString(text)
         }

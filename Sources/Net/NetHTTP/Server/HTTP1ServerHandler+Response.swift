@@ -8,46 +8,50 @@ extension HTTP1ServerHandler: ResponseSink {
     private static let copyBytesMax = 16 << 10
     /// Larger bodies are sent in pieces of this size, to distinguish a slow reader from one that reads nothing.
     static let pieceBytes = 256 << 10
+    /// The capacity that is reserved for a response head.
+    private static let typicalHeadBytes = 512
+    /// The capacity that is reserved for a chunk's size line and its final line break.
+    private static let chunkFramingBytes = 16
 
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter) {
         guard let active, active.writer === writer, phase == .serving || phase == .body || phase == .head else {
             return writer.dropped(operation)
         }
         switch operation {
-        case .whole(let answer): whole(answer, active)
-        case .head(let status, let headers): head(status, headers, active)
-        case .data(let bytes): data(bytes, active)
-        case .end: end(active)
+        case .complete(let response): sendComplete(response, active)
+        case .head(let status, let headers): sendHead(status, headers, active)
+        case .data(let bytes): sendData(bytes, active)
+        case .end: sendEnd(active)
         case .reset: context?.close(promise: nil)
-        case .upgrade(let status, let headers, let handler): takeOver(status, headers, handler)
+        case .upgrade(let status, let headers, let handler): switchToRawBytes(status, headers, handler)
         }
     }
 
-    private func whole(_ answer: HTTPAnswer, _ active: Active) {
-        guard active.framing == nil else { return active.writer.accepted(answer.body.readableBytes) }
-        let size = answer.body.readableBytes
-        let hasBody = !active.isHead && bodyAllowed(answer.status)
+    private func sendComplete(_ response: HTTPServerResponse, _ active: ActiveResponse) {
+        guard active.framing == nil else { return active.writer.accepted(response.body.readableBytes) }
+        let size = response.body.readableBytes
+        let hasBody = !active.isHeadRequest && allowsBody(response.status)
         var bytes = ByteBuffer()
-        bytes.reserveCapacity(512 + (hasBody && size <= Self.copyBytesMax ? size : 0))
-        bytes.writeResponseHead(status: answer.status, headers: answer.headers)
-        if answer.isUnexecuted, isStopping { bytes.writeHeader("retry-after", "1") }
-        if bodyAllowed(answer.status) { bytes.writeHeader("content-length", String(size)) }
-        finishHead(&bytes, answer.headers, active)
+        bytes.reserveCapacity(Self.typicalHeadBytes + (hasBody && size <= Self.copyBytesMax ? size : 0))
+        bytes.writeResponseHead(status: response.status, headers: response.headers)
+        if response.isUnexecuted, isStopping { bytes.writeHeader("retry-after", "1") }
+        if allowsBody(response.status) { bytes.writeHeader("content-length", String(size)) }
+        finishHead(&bytes, response.headers, active)
         if hasBody && size > Self.copyBytesMax {
             context?.write(wrapOutboundOut(bytes), promise: nil)
-            write(answer.body, counted: size, active.writer)
+            write(response.body, bodyBytes: size, active.writer)
         } else {
-            if hasBody { bytes.writeImmutableBuffer(answer.body) }
-            write(bytes, counted: size, active.writer)
+            if hasBody { bytes.writeImmutableBuffer(response.body) }
+            write(bytes, bodyBytes: size, active.writer)
         }
-        responseDone()
+        finishResponse()
     }
 
-    private func head(_ status: Int, _ headers: [(String, String)], _ active: Active) {
+    private func sendHead(_ status: Int, _ headers: [(String, String)], _ active: ActiveResponse) {
         guard active.framing == nil else { return }
         let hasLength = headers.contains { $0.0.lowercased() == "content-length" }
-        var framing = active.http10 ? Framing.untilClose : .chunked
-        if hasLength || !bodyAllowed(status) { framing = .length }
+        var framing = active.isHTTP10 ? Framing.untilClose : .chunked
+        if hasLength || !allowsBody(status) { framing = .length }
         self.active?.framing = framing
         var bytes = ByteBuffer()
         bytes.writeResponseHead(status: status, headers: headers)
@@ -56,48 +60,50 @@ extension HTTP1ServerHandler: ResponseSink {
         context?.write(wrapOutboundOut(bytes), promise: nil)
     }
 
-    private func finishHead(_ bytes: inout ByteBuffer, _ headers: [(String, String)], _ active: Active) {
+    /// Adds the `date` and `connection` headers, and the empty line that ends the head.
+    private func finishHead(_ bytes: inout ByteBuffer, _ headers: [(String, String)], _ active: ActiveResponse) {
         if !headers.contains(where: { $0.0.lowercased() == "date" }) {
             bytes.writeHeader("date", connection.shared.date.now())
         }
-        let isLast = isStopping
-        self.active?.isLast = isLast
-        if !active.keepAlive || self.active?.framing == .untilClose || isLast {
+        let closesConnection = isStopping
+        self.active?.closesConnection = closesConnection
+        if !active.keepAlive || self.active?.framing == .untilClose || closesConnection {
             bytes.writeStaticString("connection: close\r\n")
-        } else if active.http10 {
+        } else if active.isHTTP10 {
             bytes.writeStaticString("connection: keep-alive\r\n")
         }
         bytes.writeStaticString("\r\n")
     }
 
-    private func data(_ bytes: ByteBuffer, _ active: Active) {
+    private func sendData(_ bytes: ByteBuffer, _ active: ActiveResponse) {
         let size = bytes.readableBytes
-        guard let framing = active.framing, !active.isHead else { return active.writer.accepted(size) }
-        guard framing == .chunked else { return write(bytes, counted: size, active.writer) }
+        guard let framing = active.framing, !active.isHeadRequest else { return active.writer.accepted(size) }
+        guard framing == .chunked else { return write(bytes, bodyBytes: size, active.writer) }
         var chunk = ByteBuffer()
-        chunk.reserveCapacity(16 + (size <= Self.copyBytesMax ? size : 0))
+        chunk.reserveCapacity(Self.chunkFramingBytes + (size <= Self.copyBytesMax ? size : 0))
         chunk.writeChunkSize(size)
         if size <= Self.copyBytesMax {
             chunk.writeImmutableBuffer(bytes)
             chunk.writeStaticString("\r\n")
-            return write(chunk, counted: size, active.writer)
+            return write(chunk, bodyBytes: size, active.writer)
         }
         context?.write(wrapOutboundOut(chunk), promise: nil)
-        write(bytes, counted: size, active.writer)
+        write(bytes, bodyBytes: size, active.writer)
         context?.write(wrapOutboundOut(ByteBuffer(staticString: "\r\n")), promise: nil)
     }
 
-    private func end(_ active: Active) {
+    private func sendEnd(_ active: ActiveResponse) {
         guard let framing = active.framing else {
-            return whole(HTTPAnswer(status: 200, headers: [], body: ByteBuffer()), active)
+            return sendComplete(HTTPServerResponse(status: 200, headers: [], body: ByteBuffer()), active)
         }
-        if framing == .chunked && !active.isHead {
+        if framing == .chunked && !active.isHeadRequest {
             context?.write(wrapOutboundOut(ByteBuffer(staticString: "0\r\n\r\n")), promise: nil)
         }
-        responseDone()
+        finishResponse()
     }
 
-    private func write(_ bytes: ByteBuffer, counted size: Int, _ writer: HTTPResponseWriter) {
+    /// Writes `bytes`. Once the socket has taken them, reports `size` body bytes (without framing) to the writer.
+    private func write(_ bytes: ByteBuffer, bodyBytes size: Int, _ writer: HTTPResponseWriter) {
         guard let context else { return writer.accepted(size) }
         guard size > 0 else { return context.write(wrapOutboundOut(bytes), promise: nil) }
         var rest = bytes
@@ -107,32 +113,33 @@ extension HTTP1ServerHandler: ResponseSink {
         write(rest, to: context) { writer.accepted(size) }
     }
 
-    private func write(_ bytes: ByteBuffer, to context: ChannelHandlerContext, _ then: @escaping () -> Void) {
-        let done = context.eventLoop.makePromise(of: Void.self)
-        done.futureResult.assumeIsolated().whenComplete { [weak self] _ in
-            self?.writesDone += 1
-            then()
+    private func write(_ bytes: ByteBuffer, to context: ChannelHandlerContext, _ completion: @escaping () -> Void) {
+        let promise = context.eventLoop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenComplete { [weak self] _ in
+            self?.completedWrites += 1
+            completion()
         }
-        context.write(wrapOutboundOut(bytes), promise: done)
+        context.write(wrapOutboundOut(bytes), promise: promise)
     }
 
-    private func bodyAllowed(_ status: Int) -> Bool { status >= 200 && status != 204 && status != 304 }
+    /// Informational responses, 204 No Content and 304 Not Modified never have a body.
+    private func allowsBody(_ status: Int) -> Bool { status >= 200 && status != 204 && status != 304 }
 
-    /// Writes the head, then replaces the HTTP handlers by a `RawHandler`; bytes behind the request go to it.
-    private func takeOver(_ status: Int, _ headers: [(String, String)], _ handler: @Sendable (RawConnection) -> Void) {
+    /// Writes the head, then replaces the HTTP handlers by a `RawHandler`; it gets the bytes that follow the request.
+    private func switchToRawBytes(_ status: Int, _ headers: [(String, String)], _ handler: @Sendable (RawConnection) -> Void) {
         guard let active, active.framing == nil, let context else { return }
         var bytes = ByteBuffer()
         bytes.writeResponseHead(status: status, headers: headers)
         bytes.writeStaticString("\r\n")
         context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
         self.active = nil
-        phase = .takenOver
+        phase = .upgraded
         do {
             let pipeline = context.pipeline.syncOperations
             let raw = try RawHandler.install(on: context.channel)
             let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
             pipeline.removeHandler(decoder, promise: nil)
-            pipeline.removeHandler(try pipeline.handler(type: HTTP1Guard.self), promise: nil)
+            pipeline.removeHandler(try pipeline.handler(type: HTTP1ReadObserver.self), promise: nil)
             pipeline.removeHandler(self, promise: nil)
             handler(raw)
             active.writer.finish()

@@ -1,5 +1,6 @@
 // The handler of one HTTP/1.1 server connection. It serves requests one at a time and in order, and is confined to the
-// event loop. It stops reading while a pipelined request waits, and closes a connection whose framing is in doubt.
+// event loop. It stops reading while a pipelined request waits, and closes a connection if it cannot tell where a
+// request ends.
 import NIOCore
 import NIOHTTP1
 
@@ -10,70 +11,89 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     /// A request whose body is still arriving.
-    struct Incoming {
+    struct IncomingRequest {
         var head: HTTPRequestHead
         /// The request's body; nil if it has none.
         var body: IncomingBody?
         var request: HTTPRequest?
         var isRefused = false
         /// The service has the request already and reads its body while it arrives.
-        var isServed = false
+        var isServedEarly = false
     }
 
     /// A pipelined request, or an error response, that waits until the earlier responses have been sent.
-    enum Ready {
-        case request(HTTPRequest, IncomingBody?, keepAlive: Bool, http10: Bool)
-        case refusal(HTTPAnswer)
+    enum QueueEntry {
+        case request(HTTPRequest, IncomingBody?, keepAlive: Bool, isHTTP10: Bool)
+        case refusal(HTTPServerResponse)
     }
 
     /// The request that is being answered.
-    struct Active {
+    struct ActiveResponse {
         let writer: HTTPResponseWriter
         let keepAlive: Bool
-        let http10: Bool
-        let isHead: Bool
+        let isHTTP10: Bool
+        let isHeadRequest: Bool
+        /// Nil until the head of a streamed response has been written.
         var framing: Framing?
         /// Whether the response announced that the connection closes after it.
-        var isLast = false
+        var closesConnection = false
     }
 
+    /// How the client finds the end of a response body.
     enum Framing { case length, chunked, untilClose }
 
-    enum Phase { case idle, head, body, serving, lingering, takenOver, closed }
+    /// The state of the connection, which selects the running timeout.
+    enum Phase {
+        case idle
+        /// A request's head is arriving.
+        case head
+        /// A request's body is arriving.
+        case body
+        /// The service has a request.
+        case serving
+        /// The last response was written. Input is discarded while the client reads it.
+        case lingering
+        /// The connection has switched to another protocol.
+        case upgraded
+        case closed
+    }
 
     /// How long a rejected client has to read the error response.
     static let lingerTime = TimeAmount.seconds(2)
     /// How long a stopping server still accepts a request on a kept-alive connection, so that one in transit is not
     /// lost.
-    static let farewellTime = TimeAmount.milliseconds(500)
+    static let idleTimeoutWhileStopping = TimeAmount.milliseconds(500)
 
-    let connection: ServerConnection
+    let connection: ServerConnectionState
     var phase = Phase.idle
-    var incoming: Incoming?
-    var ready: [Ready] = []
-    var active: Active?
+    var incoming: IncomingRequest?
+    var queue: [QueueEntry] = []
+    var active: ActiveResponse?
     var context: ChannelHandlerContext?
     private var timer: PhaseTimer?
     /// The timer that runs while the client is slow to read its response.
     private var stallTimer: PhaseTimer?
-    /// The number of completed socket writes. `writesSeen` is that number when the stall timer was last started.
-    var writesDone = 0
-    private var writesSeen = 0
-    private var hasUnservedBytes = false
-    private var hasHeldRead = false
+    /// The number of completed socket writes. `completedWritesAtLastCheck` is that number when the stall timer was last
+    /// started.
+    var completedWrites = 0
+    private var completedWritesAtLastCheck = 0
+    private var hasPartialRequest = false
+    /// Whether NIO asked to read the socket while `mayRead` was false.
+    private var isReadDeferred = false
+    /// Whether a batch of reads is in progress. Flushes then wait for `channelReadComplete`.
     private var isReading = false
     private var needsFlush = false
 
-    init(connection: ServerConnection) { self.connection = connection }
+    init(connection: ServerConnectionState) { self.connection = connection }
 
     /// Whether the connection must close after the next response.
-    var isStopping: Bool { connection.isEnding || connection.shared.stopping.isSet }
+    var isStopping: Bool { connection.isDraining || connection.shared.stopping.isSet }
 
     var configuration: HTTPServerConfiguration { connection.shared.configuration }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        timer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.expired() }
+        timer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.phaseTimedOut() }
         timer?.start(isStopping ? Self.lingerTime : configuration.headerTimeout)
     }
 
@@ -84,56 +104,56 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        closed()
+        handleClosed()
         context.fireChannelInactive()
     }
 
-    func closed() {
-        guard phase != .closed && phase != .takenOver else { return }
+    func handleClosed() {
+        guard phase != .closed && phase != .upgraded else { return }
         phase = .closed
         timer?.stop()
         stallTimer?.stop()
-        ready = []
+        queue = []
         dropIncoming(.closed("the client went away"))
         let writer = active?.writer
         active = nil
         writer?.finish()
     }
 
-    /// Called by `HTTP1Guard` before the decoder gets the bytes: an idle connection begins a request head.
+    /// Called by `HTTP1ReadObserver` before the decoder gets the bytes: an idle connection begins a request head.
     func bytesArrived() {
-        hasUnservedBytes = true
+        hasPartialRequest = true
         if phase == .idle { enter(.head) }
     }
 
     private func enter(_ next: Phase) {
         phase = next
         switch next {
-        case .idle: timer?.start(isStopping ? Self.farewellTime : configuration.idleTimeout)
+        case .idle: timer?.start(isStopping ? Self.idleTimeoutWhileStopping : configuration.idleTimeout)
         case .head: timer?.start(configuration.headerTimeout)
         case .body: timer?.start(configuration.bodyTimeout)
         case .lingering: timer?.start(Self.lingerTime)
         case .serving: timer?.pause()
-        case .takenOver, .closed: timer?.stop()
+        case .upgraded, .closed: timer?.stop()
         }
     }
 
-    private func expired() {
+    private func phaseTimedOut() {
         guard let context else { return }
         switch phase {
         case .body where active == nil:
-            incoming?.body?.refused(.bodyTimedOut)
-            refuse(configuration.answer(to: .bodyTimedOut))
-        case .serving, .takenOver: break
+            incoming?.body?.reportRefusal(.bodyTimedOut)
+            refuse(configuration.errorResponse(for: .bodyTimedOut))
+        case .serving, .upgraded: break
         default: context.close(promise: nil)
         }
     }
 
     func read(context: ChannelHandlerContext) {
-        if mayRead { context.read() } else { hasHeldRead = true }
+        if mayRead { context.read() } else { isReadDeferred = true }
     }
 
-    private var mayRead: Bool { phase == .takenOver || (ready.isEmpty && incoming?.body?.hasRoom ?? true) }
+    private var mayRead: Bool { phase == .upgraded || (queue.isEmpty && (incoming?.body?.hasRoom ?? true)) }
 
     /// Drops the request that is arriving. A service that is reading its body gets `error`.
     private func dropIncoming(_ error: HTTPClientError) {
@@ -143,13 +163,13 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard phase != .takenOver else { return context.fireChannelRead(data) }
+        guard phase != .upgraded else { return context.fireChannelRead(data) }
         guard phase != .lingering && phase != .closed else { return }
         isReading = true
         switch unwrapInboundIn(data) {
-        case .head(let head): begin(head)
-        case .body(let bytes): append(bytes)
-        case .end: complete()
+        case .head(let head): receiveHead(head)
+        case .body(let bytes): receiveBody(bytes)
+        case .end: receiveEnd()
         }
     }
 
@@ -166,40 +186,41 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if context.channel.isWritable {
             stallTimer?.pause()
             serveNext()
-            releaseRead()
+            resumeReadingIfPossible()
         } else {
             if stallTimer == nil {
-                stallTimer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.stalled() }
+                stallTimer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.checkForStall() }
             }
-            writesSeen = writesDone
+            completedWritesAtLastCheck = completedWrites
             stallTimer?.start(configuration.writeTimeout)
         }
         context.fireChannelWritabilityChanged()
     }
 
-    private func stalled() {
-        guard writesSeen != writesDone else {
+    /// Closes the connection if no write has completed during the last `writeTimeout`.
+    private func checkForStall() {
+        guard completedWritesAtLastCheck != completedWrites else {
             context?.close(promise: nil)
             return
         }
-        writesSeen = writesDone
+        completedWritesAtLastCheck = completedWrites
         stallTimer?.start(configuration.writeTimeout)
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ServerStopping {
-            connection.isEnding = true
-            if phase == .idle { timer?.start(Self.farewellTime) }
+            connection.isDraining = true
+            if phase == .idle { timer?.start(Self.idleTimeoutWhileStopping) }
         }
         context.fireUserInboundEventTriggered(event)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard phase != .takenOver else { return context.fireErrorCaught(error) }
-        guard let fault = (error as? HTTPParserError).flatMap({ RequestFault($0) }) else {
+        guard phase != .upgraded else { return context.fireErrorCaught(error) }
+        guard let reason = (error as? HTTPParserError).flatMap({ RefusalReason($0) }) else {
             return context.close(promise: nil)
         }
-        refuseInTurn(fault)
+        queueRefusal(reason)
     }
 
     func flushNow() {
@@ -220,8 +241,8 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
 // Receiving requests.
 extension HTTP1ServerHandler {
-    private func begin(_ head: HTTPRequestHead) {
-        incoming = Incoming(head: head)
+    private func receiveHead(_ head: HTTPRequestHead) {
+        incoming = IncomingRequest(head: head)
         if phase == .idle || phase == .head { enter(.body) }
         let length = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
         guard length > 0 || head.headers.contains(name: "transfer-encoding") else { return }
@@ -233,24 +254,24 @@ extension HTTP1ServerHandler {
         let body = IncomingBody(shared: connection.shared, host: request.remoteHost, isStreamed: isStreamed)
         incoming?.body = body
         incoming?.request = request
-        let expects =
-            active == nil && ready.isEmpty && head.headers.first(name: "expect")?.lowercased() == "100-continue"
+        let expectsContinue =
+            active == nil && queue.isEmpty && head.headers.first(name: "expect")?.lowercased() == "100-continue"
         body.onDecision = { [weak self, weak body] in
             guard let self, let body else { return }
-            if expects { self.answerExpectation(body) }
-            self.serveEarly(body)
+            if expectsContinue { self.respondToExpectContinue(body) }
+            self.queueStreamedRequest(body)
             self.serveNext()
-            self.releaseRead()
+            self.resumeReadingIfPossible()
         }
-        body.consider(request, context.eventLoop)
+        body.requestAdmission(request, context.eventLoop)
     }
 
     /// Answers a client that waits for `100 Continue`, either with that or with the error response.
-    private func answerExpectation(_ body: IncomingBody) {
+    private func respondToExpectContinue(_ body: IncomingBody) {
         guard incoming?.body === body else { return }
         if let refusal = body.refusal {
             incoming?.isRefused = true
-            ready.append(.refusal(refusal))
+            queue.append(.refusal(refusal))
         } else {
             context?.writeAndFlush(
                 wrapOutboundOut(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
@@ -258,48 +279,50 @@ extension HTTP1ServerHandler {
     }
 
     /// Lets the service begin with a request whose body it reads while it arrives.
-    private func serveEarly(_ body: IncomingBody) {
-        guard body.isStreamed, let waiting = incoming, waiting.body === body, !waiting.isRefused,
-            let request = waiting.request
+    private func queueStreamedRequest(_ body: IncomingBody) {
+        guard body.isStreamed, let current = incoming, current.body === body, !current.isRefused,
+            let request = current.request
         else { return }
         if let refusal = body.refusal {
             incoming?.isRefused = true
-            return ready.append(.refusal(refusal))
+            return queue.append(.refusal(refusal))
         }
-        incoming?.isServed = true
-        ready.append(queued(request, waiting))
+        incoming?.isServedEarly = true
+        queue.append(makeQueueEntry(request, current))
     }
 
-    private func queued(_ request: HTTPRequest, _ incoming: Incoming) -> Ready {
-        let stopsDecoder = request.isUpgrade != nil || incoming.head.method == .CONNECT
+    private func makeQueueEntry(_ request: HTTPRequest, _ incoming: IncomingRequest) -> QueueEntry {
+        // NIO's decoder parses no further request after an upgrade request, so the connection cannot be reused.
+        let isUpgradeOrConnect = request.upgradeProtocol != nil || incoming.head.method == .CONNECT
         return .request(
-            request, incoming.body, keepAlive: incoming.head.isKeepAlive && !stopsDecoder,
-            http10: incoming.head.version.minor == 0)
+            request, incoming.body, keepAlive: incoming.head.isKeepAlive && !isUpgradeOrConnect,
+            isHTTP10: incoming.head.version.minor == 0)
     }
 
-    private func refuseIncoming(_ fault: RequestFault) {
+    private func refuseIncoming(_ reason: RefusalReason) {
         incoming?.isRefused = true
-        incoming?.body?.refused(fault)
-        refuseInTurn(fault)
+        incoming?.body?.reportRefusal(reason)
+        queueRefusal(reason)
     }
 
-    private func append(_ bytes: ByteBuffer) {
-        guard incoming?.isRefused == false, let fault = incoming?.body?.append(bytes) else { return }
-        refuseIncoming(fault)
+    private func receiveBody(_ bytes: ByteBuffer) {
+        guard incoming?.isRefused == false, let reason = incoming?.body?.append(bytes) else { return }
+        refuseIncoming(reason)
     }
 
-    private func complete() {
-        hasUnservedBytes = false
+    private func receiveEnd() {
+        hasPartialRequest = false
         guard let incoming, !incoming.isRefused else { return }
         self.incoming = nil
         incoming.body?.finish(.success(()))
-        if incoming.isServed { return }
-        guard let request = incoming.request ?? makeRequest(incoming.head) else { return refuseInTurn(.badTarget) }
-        ready.append(queued(request, incoming))
+        if incoming.isServedEarly { return }
+        guard let request = incoming.request ?? makeRequest(incoming.head) else { return queueRefusal(.badTarget) }
+        queue.append(makeQueueEntry(request, incoming))
         serveNext()
     }
 
     private func makeRequest(_ head: HTTPRequestHead) -> HTTPRequest? {
+        // HTTP/1.1 requires exactly one Host header; HTTP/1.0 may omit it.
         let hosts = head.headers["host"]
         guard hosts.count == 1 || (head.version.minor == 0 && hosts.isEmpty) else { return nil }
         var request = connection.makeRequest(
@@ -307,99 +330,104 @@ extension HTTP1ServerHandler {
         if let upgrade = head.headers.first(name: "upgrade"),
             head.headers[canonicalForm: "connection"].contains(where: { $0.lowercased() == "upgrade" })
         {
-            request?.isUpgrade = upgrade.lowercased()
+            request?.upgradeProtocol = upgrade.lowercased()
         }
         return request
     }
 
     /// Queues an error response behind the earlier responses. The connection closes after it.
-    private func refuseInTurn(_ fault: RequestFault) {
-        ready.append(.refusal(configuration.answer(to: fault)))
+    private func queueRefusal(_ reason: RefusalReason) {
+        queue.append(.refusal(configuration.errorResponse(for: reason)))
         serveNext()
     }
 
     /// Starts the next queued request, once the service has admitted or refused it and the client has read the earlier
     /// responses.
     func serveNext() {
-        guard active == nil, ![.closed, .lingering, .takenOver].contains(phase), let next = ready.first, let context,
+        guard active == nil, ![.closed, .lingering, .upgraded].contains(phase), let next = queue.first, let context,
             context.channel.isWritable
         else { return }
         if case .request(_, let body?, _, _) = next, body.admission == nil { return }
-        ready.removeFirst()
+        queue.removeFirst()
         switch next {
-        case .refusal(let answer): refuse(answer)
-        case .request(var request, let body, let keepAlive, let http10):
+        case .refusal(let response): refuse(response)
+        case .request(var request, let body, let keepAlive, let isHTTP10):
             enter(.serving)
             let writer = HTTPResponseWriter(
                 eventLoop: context.eventLoop, sink: self, highWatermark: configuration.writeHighWatermarkBytes,
                 webSocketKey: webSocketKey(request))
-            active = Active(writer: writer, keepAlive: keepAlive, http10: http10, isHead: request.method == "HEAD")
-            if let answer = body?.refusal {
-                return writer.send(answer)
+            active = ActiveResponse(writer: writer, keepAlive: keepAlive, isHTTP10: isHTTP10, isHeadRequest: request.method == "HEAD")
+            if let response = body?.refusal {
+                return writer.send(response)
             }
             let loop = context.eventLoop
             let bound = NIOLoopBound(self, eventLoop: loop)
-            body?.complete(&request) { loop.execute { bound.value.releaseRead() } }
+            body?.attach(to: &request) { loop.execute { bound.value.resumeReadingIfPossible() } }
             connection.shared.service.respond(to: request, writer)
         }
     }
 
+    /// The `Sec-WebSocket-Key` of a valid WebSocket handshake; nil for any other request.
     private func webSocketKey(_ request: HTTPRequest) -> String? {
-        guard request.isUpgrade == "websocket", request.method == "GET", request.header("sec-websocket-version") == "13"
+        guard request.upgradeProtocol == "websocket", request.method == "GET", request.header("sec-websocket-version") == "13"
         else { return nil }
         return request.header("sec-websocket-key")
     }
 
     /// Answers without the service, drops all further input, and closes once the client had time to read.
-    private func refuse(_ answer: HTTPAnswer) {
+    private func refuse(_ response: HTTPServerResponse) {
         guard let context else { return }
-        ready = []
+        queue = []
         dropIncoming(.malformed("the rest of the body was refused"))
         enter(.lingering)
         var bytes = ByteBuffer()
-        bytes.writeResponseHead(status: answer.status, headers: answer.headers)
-        bytes.writeHeader("content-length", String(answer.body.readableBytes))
+        bytes.writeResponseHead(status: response.status, headers: response.headers)
+        bytes.writeHeader("content-length", String(response.body.readableBytes))
         bytes.writeStaticString("connection: close\r\n\r\n")
-        bytes.writeImmutableBuffer(answer.body)
+        bytes.writeImmutableBuffer(response.body)
         let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(bytes)).whenComplete { _ in channel.close(mode: .output, promise: nil) }
-        releaseRead()
+        resumeReadingIfPossible()
     }
 
-    func responseDone() {
-        guard let done = active, let context else { return }
+    /// Ends the active response. Then either closes the connection or continues with the next request.
+    func finishResponse() {
+        guard let finished = active, let context else { return }
         active = nil
-        done.writer.finish()
+        finished.writer.finish()
         guard phase != .closed else { return }
-        if incoming?.isServed == true { return endAnswered(context) }
-        guard done.keepAlive && done.framing != .untilClose && !done.isLast else { return endAnswered(context) }
-        if ready.isEmpty { enter(incoming != nil ? .body : hasUnservedBytes ? .head : .idle) }
+        // The service has responded before the streamed request body was complete.
+        if incoming?.isServedEarly == true { return closeAfterResponse(context) }
+        guard finished.keepAlive && finished.framing != .untilClose && !finished.closesConnection else { return closeAfterResponse(context) }
+        if queue.isEmpty {
+            if incoming != nil { enter(.body) } else { enter(hasPartialRequest ? .head : .idle) }
+        }
         serveNext()
-        releaseRead()
+        resumeReadingIfPossible()
     }
 
     /// Ends the connection after its last response, and gives the client time to read it. The rest of a request that is
     /// still arriving is discarded.
-    private func endAnswered(_ context: ChannelHandlerContext) {
-        ready = []
+    private func closeAfterResponse(_ context: ChannelHandlerContext) {
+        queue = []
         dropIncoming(.closed("the request is answered"))
         enter(.lingering)
         let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in
             channel.close(mode: .output, promise: nil)
         }
-        releaseRead()
+        resumeReadingIfPossible()
     }
 
-    private func releaseRead() {
-        guard hasHeldRead, mayRead, let context else { return }
-        hasHeldRead = false
+    private func resumeReadingIfPossible() {
+        guard isReadDeferred, mayRead, let context else { return }
+        isReadDeferred = false
         context.read()
     }
 }
 
 /// Sits before the decoder and tells the handler that bytes of a request head began to arrive.
-final class HTTP1Guard: ChannelInboundHandler, RemovableChannelHandler {
+final class HTTP1ReadObserver: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     private weak var handler: HTTP1ServerHandler?
 

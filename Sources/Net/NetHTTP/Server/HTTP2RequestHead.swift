@@ -21,7 +21,7 @@ package struct HTTP2RequestHead {
         for (name, value, _) in fields {
             if name.utf8.first == UInt8(ascii: ":") {
                 // Pseudo-headers come first, and each comes once.
-                guard headers.isEmpty, Self.isValue(value, allowsBlanks: false) else { return nil }
+                guard headers.isEmpty, Self.isValidValue(value, allowsWhitespace: false) else { return nil }
                 switch name {
                 case ":method" where pseudo.method == nil: pseudo.method = value
                 case ":path" where pseudo.path == nil: pseudo.path = value
@@ -31,21 +31,22 @@ package struct HTTP2RequestHead {
                 }
                 continue
             }
-            guard Self.isName(name), Self.isValue(value, allowsBlanks: true), !Self.isOfConnection(name),
-                name != "te" || value == "trailers"
-            else { return nil }
+            guard Self.isValidName(name), Self.isValidValue(value, allowsWhitespace: true) else { return nil }
+            // `te: trailers` is the only connection-specific field that HTTP/2 allows.
+            guard !Self.isConnectionSpecific(name), name != "te" || value == "trailers" else { return nil }
             if name == "content-length" {
-                guard let length = Int(value), length >= 0, contentLength ?? length == length else { return nil }
+                // The field may be repeated, but only with the same value.
+                guard let length = Int(value), length >= 0, (contentLength ?? length) == length else { return nil }
                 contentLength = length
             }
             headers.append((name, value))
         }
         guard let method = pseudo.method else { return nil }
-        let isComplete =
+        let hasRequiredPseudoHeaders =
             method == "CONNECT"
             ? pseudo.authority != nil && pseudo.path == nil && pseudo.scheme == nil
             : pseudo.scheme != nil && pseudo.path?.isEmpty == false
-        guard isComplete else { return nil }
+        guard hasRequiredPseudoHeaders else { return nil }
         if let authority = pseudo.authority { headers.insert(("host", authority), at: 0) }
         self.method = method
         target = pseudo.path ?? ""
@@ -53,8 +54,8 @@ package struct HTTP2RequestHead {
         self.contentLength = contentLength
     }
 
-    /// Whether a field in lower case belongs to an HTTP/1.1 connection. HTTP/2 forbids these.
-    static func isOfConnection(_ name: String) -> Bool {
+    /// Whether a field in lower case is specific to an HTTP/1.1 connection. HTTP/2 forbids these.
+    static func isConnectionSpecific(_ name: String) -> Bool {
         switch name {
         case "connection", "transfer-encoding", "proxy-connection", "keep-alive", "upgrade": true
         default: false
@@ -62,7 +63,7 @@ package struct HTTP2RequestHead {
     }
 
     /// Whether the text is a token (RFC 9110 §5.6.2) without capital letters.
-    private static func isName(_ name: String) -> Bool {
+    private static func isValidName(_ name: String) -> Bool {
         !name.isEmpty
             && name.utf8.allSatisfy { byte in
                 switch byte {
@@ -73,15 +74,16 @@ package struct HTTP2RequestHead {
             }
     }
 
-    /// Whether the text has no NUL and no line break. Without `allowsBlanks`, spaces and tabs are refused, too.
-    private static func isValue(_ value: String, allowsBlanks: Bool) -> Bool {
+    /// Whether the text has no NUL and no line break. Without `allowsWhitespace`, spaces and tabs are refused, too.
+    private static func isValidValue(_ value: String, allowsWhitespace: Bool) -> Bool {
         var value = value
         return value.withUTF8 { bytes in
             // Nearly all values have only visible characters, which this loop checks many bytes at a time.
-            let lowest = bytes.reduce(UInt8.max, min)
-            if lowest > UInt8(ascii: " ") { return true }
-            guard allowsBlanks else { return false }
-            return lowest == UInt8(ascii: " ") || !bytes.contains { $0 == 0 || $0 == 10 || $0 == 13 }
+            let lowestByte = bytes.reduce(UInt8.max, min)
+            if lowestByte > UInt8(ascii: " ") { return true }
+            guard allowsWhitespace else { return false }
+            if lowestByte == UInt8(ascii: " ") { return true }
+            return !bytes.contains { $0 == 0 || $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
         }
     }
 }

@@ -1,6 +1,6 @@
 // The HTTP server's part of one HTTP/2 connection: it runs the timeouts, sends GOAWAY when the server stops, and ends
 // the connection once the last stream is done. It must never lose a request that the client sent before it saw GOAWAY,
-// nor an answer that the client has not read yet. Confined to its event loop.
+// nor a response that the client has not read yet. Confined to its event loop.
 import NIOCore
 import NIOHPACK
 import NetHTTP2
@@ -14,7 +14,7 @@ final class HTTP2ServerConnection: HTTP2Service {
     /// How long the client gets to close the connection after the server has closed its sending side.
     static let lingerTime = TimeAmount.seconds(1)
 
-    let facts: ServerConnection
+    let state: ServerConnectionState
     let eventLoop: any EventLoop
     private var http2: HTTP2Connection?
     private var context: ChannelHandlerContext?
@@ -28,21 +28,21 @@ final class HTTP2ServerConnection: HTTP2Service {
     private var isStopping = false
     /// The client has seen GOAWAY: it opens no more streams.
     private var isDrained = false
-    private var isLeaving = false
+    private var isClosing = false
 
-    private init(_ facts: ServerConnection, _ eventLoop: any EventLoop) {
-        self.facts = facts
+    private init(_ state: ServerConnectionState, _ eventLoop: any EventLoop) {
+        self.state = state
         self.eventLoop = eventLoop
     }
 
     /// The channel handler of a new connection.
-    static func handler(_ facts: ServerConnection, on eventLoop: any EventLoop) -> HTTP2Connection {
-        let configuration = facts.shared.configuration
+    static func handler(_ state: ServerConnectionState, on eventLoop: any EventLoop) -> HTTP2Connection {
+        let configuration = state.shared.configuration
         let settings = HTTP2ServerSettings(
             streamsMax: configuration.streamsMax, streamWindowBytes: 256 << 10, connectionWindowBytes: 8 << 20,
             headerBytesMax: configuration.headerBytesMax, controlFramesMax: configuration.controlFramesMax,
             batchBytes: 96 << 10)
-        return HTTP2Connection(settings, service: HTTP2ServerConnection(facts, eventLoop))
+        return HTTP2Connection(settings, service: HTTP2ServerConnection(state, eventLoop))
     }
 
     func handle(_ event: HTTP2Event) {
@@ -52,19 +52,23 @@ final class HTTP2ServerConnection: HTTP2Service {
             startTimers()
         case .idle:
             stallTimer?.pause()
-            if !isStopping { idleTimer?.start(facts.shared.configuration.idleTimeout) } else if isDrained { leave() }
-        case .pingAnswered: if isStopping { drained() }
+            if !isStopping {
+                idleTimer?.start(state.shared.configuration.idleTimeout)
+            } else if isDrained {
+                closeGracefully()
+            }
+        case .pingAnswered: if isStopping { markDrained() }
         case .user(is ServerStopping): stop()
         case .ended:
             for timer in [idleTimer.take(), stallTimer.take(), bodyTimer.take()] { timer?.stop() }
-            (http2, context, facts.onExpiry) = (nil, nil, {})
-        case .user, .greeted, .failed: break
+            (http2, context, state.onCertificateExpiry) = (nil, nil, {})
+        case .user, .handshakeCompleted, .failed: break
         }
     }
 
     func open(_ stream: HTTP2Stream, _ fields: HPACKHeaders) {
         idleTimer?.pause()
-        if stallTimer?.isRunning == false { stallTimer?.start(facts.shared.configuration.writeTimeout) }
+        if stallTimer?.isRunning == false { stallTimer?.start(state.shared.configuration.writeTimeout) }
         let handler = HTTP2ServerStream(stream, self)
         stream.handler = handler
         handler.begin(fields)
@@ -75,59 +79,59 @@ final class HTTP2ServerConnection: HTTP2Service {
     // MARK: Timeouts
 
     private func startTimers() {
-        let configuration = facts.shared.configuration
+        let configuration = state.shared.configuration
         idleTimer = PhaseTimer(eventLoop: eventLoop) { [self] in stop() }
-        stallTimer = PhaseTimer(eventLoop: eventLoop) { [self] in endStalled() }
-        bodyTimer = PhaseTimer(eventLoop: eventLoop) { [self] in refuseLateBodies() }
+        stallTimer = PhaseTimer(eventLoop: eventLoop) { [self] in checkForStalls() }
+        bodyTimer = PhaseTimer(eventLoop: eventLoop) { [self] in refuseTimedOutBodies() }
         // The first request must come soon, as over HTTP/1.1.
         idleTimer?.start(min(configuration.idleTimeout, configuration.headerTimeout))
-        facts.onExpiry = { [self] in stopSoon() }
+        state.onCertificateExpiry = { [self] in scheduleStop() }
         // The server began to stop while this connection was being set up.
-        if facts.shared.stopping.isSet { stopSoon() }
+        if state.shared.stopping.isSet { scheduleStop() }
     }
 
-    private func endStalled() {
-        stallTimer?.start(facts.shared.configuration.writeTimeout)
-        http2?.endStalled()
+    private func checkForStalls() {
+        stallTimer?.start(state.shared.configuration.writeTimeout)
+        http2?.resetStalledStreams()
     }
 
-    private func refuseLateBodies() {
+    private func refuseTimedOutBodies() {
         let now = NIODeadline.now()
         let handlers = http2?.streams.values.compactMap { $0.handler as? HTTP2ServerStream } ?? []
-        for handler in handlers where handler.bodyDeadline ?? .distantFuture <= now { handler.refuse(.bodyTimedOut) }
+        for handler in handlers where (handler.bodyDeadline ?? .distantFuture) <= now { handler.refuse(.bodyTimedOut) }
         if let next = handlers.compactMap(\.bodyDeadline).min() { bodyTimer?.start(next - now) }
     }
 
     // MARK: Stopping
 
-    private func stopSoon() { eventLoop.assumeIsolated().execute { [self] in stop() } }
+    private func scheduleStop() { eventLoop.assumeIsolated().execute { [self] in stop() } }
 
-    /// Sends GOAWAY, then a PING: its answer arrives after everything that the client sent before it saw GOAWAY. Until
-    /// then new streams are still served (RFC 9113 §6.8).
+    /// Sends GOAWAY, then a PING: its response arrives after everything that the client sent before it saw GOAWAY.
+    /// Until then new streams are still served (RFC 9113 §6.8).
     private func stop() {
         guard !isStopping, let http2 else { return }
         isStopping = true
-        facts.isEnding = true
+        state.isDraining = true
         idleTimer?.stop()
         http2.sendGoAway()
         http2.sendPing()
-        eventLoop.assumeIsolated().scheduleTask(in: Self.drainTime) { [self] in drained() }
+        eventLoop.assumeIsolated().scheduleTask(in: Self.drainTime) { [self] in markDrained() }
     }
 
-    private func drained() {
+    private func markDrained() {
         isDrained = true
-        if http2?.isBusy == false { leave() }
+        if http2?.isBusy == false { closeGracefully() }
     }
 
     /// Ends the sending direction, and reads on until the client closes. Closing a connection on which the client still
-    /// sends would reset it, and the client would lose the answers that it has not read.
-    private func leave() {
-        guard !isLeaving else { return }
-        isLeaving = true
+    /// sends would reset it, and the client would lose the responses that it has not read.
+    private func closeGracefully() {
+        guard !isClosing else { return }
+        isClosing = true
         // Deferred, because the connection may be in the middle of a write.
         eventLoop.assumeIsolated().execute { [self] in http2?.close(mode: .output) }
         eventLoop.assumeIsolated().scheduleTask(in: Self.lingerTime) { [self] in
-            if let context { closeAtOnce(context) }
+            if let context { closeImmediately(context) }
         }
     }
 }

@@ -1,4 +1,4 @@
-// One HTTP/2 stream of the HTTP server: it gives one request to the service and sends exactly one response. `NetHTTP2`
+// One HTTP/2 stream of the HTTP server: it passes one request to the service and sends exactly one response. `NetHTTP2`
 // does framing and flow control. Confined to its event loop.
 import NIOCore
 import NIOHPACK
@@ -23,11 +23,13 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
     /// The time at which a request that is still incomplete gets a 408.
     private(set) var bodyDeadline: NIODeadline?
     /// The bytes of the body that `content-length` announced and that have not arrived.
-    private var missingBytes: Int?
+    private var remainingBodyBytes: Int?
     private var isRequestComplete = false
+    /// The bytes that arrived after the body was dropped.
     private var discardedBytes = 0
-    private var isHead = false
+    private var isHeadRequest = false
     private var writer: HTTPResponseWriter?
+    /// Resets the stream if the client is still sending some time after the response has ended.
     private var lingerTimer: Scheduled<Void>?
 
     init(_ stream: HTTP2Stream, _ connection: HTTP2ServerConnection) {
@@ -35,51 +37,51 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
         self.connection = connection
     }
 
-    private var shared: ServerShared { connection.facts.shared }
+    private var shared: SharedServerState { connection.state.shared }
 
     // MARK: The request
 
+    /// Validates the request head. If a body follows, asks the service to admit the request.
     func begin(_ fields: HPACKHeaders) {
         guard let head = HTTP2RequestHead(fields) else { return stream.reset(.protocolError) }
         guard
-            let request = connection.facts.makeRequest(
+            let request = connection.state.makeRequest(
                 method: head.method, target: head.target, headers: head.headers, version: 2)
         else { return refuse(.badTarget) }
         self.request = request
-        isHead = head.method == "HEAD"
-        missingBytes = head.contentLength
+        isHeadRequest = head.method == "HEAD"
+        remainingBodyBytes = head.contentLength
         if stream.isInputEnded { return }
         let isStreamed = shared.service.streamsBody(of: request)
-        guard isStreamed || head.contentLength ?? 0 <= shared.configuration.requestBytesMax else {
+        guard isStreamed || (head.contentLength ?? 0) <= shared.configuration.requestBytesMax else {
             return refuse(shared.configuration.bodyTooLarge)
         }
         bodyDeadline = .now() + shared.configuration.bodyTimeout
-        // The service decides by the head, before the body comes.
         let body = IncomingBody(shared: shared, host: request.remoteHost, isStreamed: isStreamed)
         self.body = body
         body.onDecision = { [self] in
-            if let answer = self.body?.refusal { return refuse(answer) }
+            if let response = self.body?.refusal { return refuse(response) }
             if isRequestComplete || isStreamed { serve() }
         }
-        body.consider(request, connection.eventLoop)
+        body.requestAdmission(request, connection.eventLoop)
     }
 
     func received(_ bytes: ByteBuffer) {
-        missingBytes? -= bytes.readableBytes
-        guard missingBytes ?? 0 >= 0 else { return stream.reset(.protocolError) }
+        remainingBodyBytes? -= bytes.readableBytes
+        guard (remainingBodyBytes ?? 0) >= 0 else { return stream.reset(.protocolError) }
         guard let body else {
             discardedBytes += bytes.readableBytes
             if discardedBytes > shared.configuration.discardBytesMax { stream.reset(.cancel) }
             return
         }
-        if let fault = body.append(bytes) { return refuse(fault) }
-        if let answer = body.refusal { refuse(answer) }
+        if let reason = body.append(bytes) { return refuse(reason) }
+        if let response = body.refusal { refuse(response) }
     }
 
     func inputEnded() {
-        // A client that got its answer early may end the request without the rest of the body.
+        // A client that got its response early may end the request without the rest of the body.
         guard state != .ended else { return }
-        guard missingBytes ?? 0 == 0 else { return stream.reset(.protocolError) }
+        guard (remainingBodyBytes ?? 0) == 0 else { return stream.reset(.protocolError) }
         isRequestComplete = true
         if state == .receiving { serve() } else { body.take()?.finish(.success(())) }
     }
@@ -89,12 +91,13 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
     /// Passes the request to the service, unless admission is still pending. Called when the request is complete, or
     /// earlier if the service streams the body.
     private func serve() {
-        guard state == .receiving, body == nil || body?.admission != nil, var request = request.take() else { return }
+        let awaitsAdmission = body != nil && body?.admission == nil
+        guard state == .receiving, !awaitsAdmission, var request = request.take() else { return }
         let writer = beginResponse()
         if let body {
             let loop = connection.eventLoop
             let bound = NIOLoopBound(self, eventLoop: loop)
-            body.complete(&request) { loop.execute { bound.value.resumeInput() } }
+            body.attach(to: &request) { loop.execute { bound.value.resumeInput() } }
             if isRequestComplete { self.body.take()?.finish(.success(())) }
         }
         shared.service.respond(to: request, writer)
@@ -111,25 +114,25 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
     private func beginResponse() -> HTTPResponseWriter {
         bodyDeadline = nil
         state = .serving
-        let made = HTTPResponseWriter(
+        let newWriter = HTTPResponseWriter(
             eventLoop: connection.eventLoop, sink: self, highWatermark: shared.configuration.writeHighWatermarkBytes,
             webSocketKey: nil)
-        writer = made
-        stream.sender = made
-        return made
+        writer = newWriter
+        stream.sender = newWriter
+        return newWriter
     }
 
-    func refuse(_ fault: RequestFault) {
-        body?.refused(fault)
-        refuse(shared.configuration.answer(to: fault))
-        if fault == .bodyTimedOut { stream.dropRestOfInput() }
+    func refuse(_ reason: RefusalReason) {
+        body?.reportRefusal(reason)
+        refuse(shared.configuration.errorResponse(for: reason))
+        if reason == .bodyTimedOut { stream.dropRestOfInput() }
     }
 
-    private func refuse(_ answer: HTTPAnswer) {
+    private func refuse(_ response: HTTPServerResponse) {
         guard state == .receiving else { return }
         request = nil
         dropBody("the request was refused")
-        beginResponse().send(answer)
+        beginResponse().send(response)
     }
 
     func sentWaitingBytes() {}
@@ -147,37 +150,39 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
 extension HTTP2ServerStream: ResponseSink {
     func perform(_ operation: ResponseOperation, of writer: HTTPResponseWriter) {
         switch (operation, state) {
-        case (.whole(let answer), .serving): send(answer, writer)
+        case (.complete(let response), .serving): send(response, writer)
         case (.head(let status, let headers), .serving):
             state = .streaming
             sendHead(status, headers, length: nil, isLast: false)
-        case (.data(let bytes), .streaming) where !isHead: stream.send(bytes)
-        case (.end, .serving): send(HTTPAnswer(status: 200, headers: [], body: ByteBuffer()), writer)
+        case (.data(let bytes), .streaming) where !isHeadRequest: stream.send(bytes)
+        case (.end, .serving): send(HTTPServerResponse(status: 200, headers: [], body: ByteBuffer()), writer)
         case (.end, .streaming): finish { stream.end() }
-        case (.reset, .serving), (.reset, .streaming): resetSoon(.internalError)
+        case (.reset, .serving), (.reset, .streaming): scheduleReset(.internalError)
         case (.upgrade, .serving):
             let text = ByteBuffer(string: "this connection cannot be upgraded on HTTP/2\n")
-            send(HTTPAnswer(status: 400, headers: [("content-type", "text/plain")], body: text), writer)
+            send(HTTPServerResponse(status: 400, headers: [("content-type", "text/plain")], body: text), writer)
         default: writer.dropped(operation)
         }
     }
 
-    private func send(_ answer: HTTPAnswer, _ writer: HTTPResponseWriter) {
-        let size = answer.body.readableBytes
-        if answer.isUnexecuted, connection.facts.isEnding {
+    private func send(_ response: HTTPServerResponse, _ writer: HTTPResponseWriter) {
+        let size = response.body.readableBytes
+        // REFUSED_STREAM tells the client that it can safely retry on another connection.
+        if response.isUnexecuted, connection.state.isDraining {
             writer.accepted(size)
-            return resetSoon(.refusedStream)
+            return scheduleReset(.refusedStream)
         }
-        let hasBody = size > 0 && !isHead && answer.status != 204 && answer.status != 304
+        // 204 No Content and 304 Not Modified never have a body.
+        let hasBody = size > 0 && !isHeadRequest && response.status != 204 && response.status != 304
         if !hasBody { writer.accepted(size) }
         finish {
-            sendHead(answer.status, answer.headers, length: answer.status == 204 ? nil : size, isLast: !hasBody)
-            if hasBody { stream.send(answer.body, isLast: true) }
+            sendHead(response.status, response.headers, length: response.status == 204 ? nil : size, isLast: !hasBody)
+            if hasBody { stream.send(response.body, isLast: true) }
         }
     }
 
     /// Resets the stream after the bytes that were written before, outside the service's call.
-    private func resetSoon(_ code: HTTP2Code) {
+    private func scheduleReset(_ code: HTTP2Code) {
         state = .ended
         connection.eventLoop.assumeIsolated().execute { [stream] in stream.reset(code) }
     }
@@ -199,12 +204,12 @@ extension HTTP2ServerStream: ResponseSink {
         stream.sendHead(isLast: isLast) { fields in
             fields.add(status: status)
             var hasDate = false
-            for (given, value) in headers {
-                let isLower = !given.utf8.contains { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
-                let name = isLower ? given : given.lowercased()
-                if HTTP2RequestHead.isOfConnection(name) || (length != nil && name == "content-length") { continue }
+            for (originalName, value) in headers {
+                let isLowercase = !originalName.utf8.contains { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
+                let name = isLowercase ? originalName : originalName.lowercased()
+                if HTTP2RequestHead.isConnectionSpecific(name) || (length != nil && name == "content-length") { continue }
                 hasDate = hasDate || name == "date"
-                fields.add(name, singleLine(value))
+                fields.add(name, replacingControlCharacters(value))
             }
             if let length { fields.add("content-length", String(length)) }
             if !hasDate { fields.add("date", shared.date.now()) }
@@ -219,7 +224,8 @@ extension HTTP2ServerStream: ResponseSink {
 extension HTTPResponseWriter: HTTP2Sender {}
 
 /// Replaces the line breaks and other control characters in a header value with spaces.
-func singleLine(_ value: String) -> String {
-    guard value.utf8.contains(where: { $0 < 0x20 && $0 != 9 }) else { return value }
-    return String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)
+func replacingControlCharacters(_ value: String) -> String {
+    let (space, tab) = (UInt8(ascii: " "), UInt8(ascii: "\t"))
+    guard value.utf8.contains(where: { $0 < space && $0 != tab }) else { return value }
+    return String(decoding: value.utf8.map { $0 < space ? space : $0 }, as: UTF8.self)
 }

@@ -5,26 +5,26 @@ import Synchronization
 import System
 
 final class HTTPDate: Sendable {
-    private let last = Mutex<(second: time_t, text: String)>((-1, ""))
+    private let cached = Mutex<(second: time_t, text: String)>((-1, ""))
 
     func now() -> String {
         let second = Clock.coarseSeconds()
-        return last.withLock { last in
-            if last.second != second { last = (second, Self.text(second)) }
-            return last.text
+        return cached.withLock { cached in
+            if cached.second != second { cached = (second, Self.text(second)) }
+            return cached.text
         }
     }
 
     static func text(_ second: time_t) -> String {
-        var at = second
+        var time = second
         var parts = tm()
-        guard gmtime_r(&at, &parts) != nil else { return "" }
+        guard gmtime_r(&time, &parts) != nil else { return "" }
         let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
         let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
         let (day, month) = (days[Int(parts.tm_wday)], months[Int(parts.tm_mon)])
-        let date = "\(day), \(two(parts.tm_mday)) \(month) \(Int(parts.tm_year) + 1900)"
-        return "\(date) \(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec)) GMT"
+        let date = "\(day), \(twoDigits(parts.tm_mday)) \(month) \(Int(parts.tm_year) + 1900)"
+        return "\(date) \(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec)) GMT"
     }
 
-    private static func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    private static func twoDigits(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
 }

@@ -17,10 +17,11 @@ package final class HTTPResponseWriter: Sendable {
     }
 
     package let eventLoop: any EventLoop
+    /// The HTTP/1.1 connection or HTTP/2 stream that executes the operations.
     private let sink: NIOLoopBound<any ResponseSink>
     private let highWatermark: Int
     private let state = Mutex(State())
-    private let pending = Atomic<Int>(0)
+    private let pendingByteCount = Atomic<Int>(0)
     private let webSocketKey: String?
 
     /// Must be called on the event loop. `webSocketKey` is set if the request is a valid WebSocket handshake.
@@ -31,14 +32,14 @@ package final class HTTPResponseWriter: Sendable {
         self.highWatermark = highWatermark
     }
 
-    /// A whole answer; `content-length` is set here.
+    /// Sends a complete response, and sets its `content-length`.
     package func send(status: Int, headers: [(String, String)], body: ByteBuffer) {
-        send(HTTPAnswer(status: status, headers: headers, body: body))
+        send(HTTPServerResponse(status: status, headers: headers, body: body))
     }
 
-    package func send(_ answer: HTTPAnswer) { enqueue(.whole(answer), bytes: answer.body.readableBytes) }
+    package func send(_ response: HTTPServerResponse) { enqueue(.complete(response), bytes: response.body.readableBytes) }
 
-    /// Begins a streamed answer (chunked in HTTP/1.1).
+    /// Begins a streamed response (chunked in HTTP/1.1).
     package func sendHead(status: Int, headers: [(String, String)]) {
         enqueue(.head(status: status, headers: headers), bytes: 0)
     }
@@ -50,50 +51,50 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.data(bytes), bytes: bytes.readableBytes, batch: batch)
     }
 
-    /// The streamed answer is complete.
+    /// Ends a streamed response.
     package func end() { enqueue(.end, bytes: 0) }
 
     /// Aborts: HTTP/2 resets the stream, HTTP/1.1 closes the connection.
     package func reset() { enqueue(.reset, bytes: 0) }
 
-    /// Bytes of the answer that the socket has not taken yet.
-    package var pendingBytes: Int { max(0, pending.load(ordering: .relaxed)) }
+    /// Bytes of the response that the socket has not taken yet.
+    package var pendingBytes: Int { max(0, pendingByteCount.load(ordering: .relaxed)) }
 
     package var isWritable: Bool { pendingBytes < highWatermark }
 
-    /// Calls `f` once, as soon as the answer is writable (at once, on the event loop, when it is).
-    package func onWritable(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
+    /// Calls `callback` once, as soon as the response is writable (at once, on the event loop, when it is).
+    package func onWritable(_ callback: @escaping @Sendable () -> Void) {
+        let shouldCallNow = state.withLock { state -> Bool in
             if state.isFinished || isWritable { return true }
-            state.writableCallbacks.append(f)
+            state.writableCallbacks.append(callback)
             return false
         }
-        if isNow { eventLoop.execute(f) } else { eventLoop.execute { self.wakeWriters() } }
+        if shouldCallNow { eventLoop.execute(callback) } else { eventLoop.execute { self.notifyWriters() } }
     }
 
-    /// Calls `f` exactly once: when the client went away or the answer is complete.
-    package func onClose(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
-            if !state.isFinished { state.closeCallbacks.append(f) }
+    /// Calls `callback` exactly once: when the client went away or the response is complete.
+    package func onClose(_ callback: @escaping @Sendable () -> Void) {
+        let shouldCallNow = state.withLock { state -> Bool in
+            if !state.isFinished { state.closeCallbacks.append(callback) }
             return state.isFinished
         }
-        if isNow { eventLoop.execute(f) }
+        if shouldCallNow { eventLoop.execute(callback) }
     }
 
-    /// Whether the answer is complete or the client gone: nothing more can be sent.
+    /// Whether the response is complete or the client gone: nothing more can be sent.
     package var isFinished: Bool { state.withLock { $0.isFinished } }
 
-    /// The status of the answer; nil if no head was sent.
+    /// The status of the response; nil if no head was sent.
     package var status: Int? { state.withLock { $0.status } }
 
-    /// Calls `f` exactly once: when the client has taken the whole answer, or is gone.
-    package func onSent(_ f: @escaping @Sendable () -> Void) {
-        let isNow = state.withLock { state -> Bool in
+    /// Calls `callback` exactly once: when the client has taken the whole response, or is gone.
+    package func onSent(_ callback: @escaping @Sendable () -> Void) {
+        let shouldCallNow = state.withLock { state -> Bool in
             if state.isFinished && pendingBytes == 0 { return true }
-            state.sentCallbacks.append(f)
+            state.sentCallbacks.append(callback)
             return false
         }
-        if isNow { eventLoop.execute(f) }
+        if shouldCallNow { eventLoop.execute(callback) }
     }
 
     /// Whether `upgradeToWebSocket` can take the connection over.
@@ -109,12 +110,12 @@ package final class HTTPResponseWriter: Sendable {
             return send(
                 status: 400, headers: [], body: ByteBuffer(string: "the request is not a WebSocket handshake\n"))
         }
-        var all = headers
-        all.append(("upgrade", "websocket"))
-        all.append(("connection", "Upgrade"))
-        all.append(("sec-websocket-accept", WebSocketHandshake.accept(webSocketKey)))
-        if let name { all.append(("sec-websocket-protocol", name)) }
-        upgradeToRaw(status: 101, headers: all) { raw in
+        var allHeaders = headers
+        allHeaders.append(("upgrade", "websocket"))
+        allHeaders.append(("connection", "Upgrade"))
+        allHeaders.append(("sec-websocket-accept", WebSocketHandshake.accept(webSocketKey)))
+        if let name { allHeaders.append(("sec-websocket-protocol", name)) }
+        upgradeToRaw(status: 101, headers: allHeaders) { raw in
             handler(WebSocketConnection(raw, role: .server, selectedProtocol: name))
         }
     }
@@ -127,22 +128,32 @@ package final class HTTPResponseWriter: Sendable {
         enqueue(.upgrade(status: status, headers: headers, handler), bytes: 0)
     }
 
-    private enum Route { case dropped, queued, scheduled, direct }
+    /// The way in which `enqueue` gets an operation executed.
+    private enum Dispatch {
+        /// The response has already finished.
+        case dropped
+        /// A task that will run the queue is already scheduled.
+        case queued
+        /// The operation is queued, and a task to run the queue must be scheduled.
+        case needsTask
+        /// The caller is on the event loop and nothing is queued, so the operation runs at once.
+        case direct
+    }
 
     private func enqueue(_ operation: ResponseOperation, bytes: Int, batch: ResponseBatch? = nil) {
-        let route = state.withLock { state -> Route in
+        let dispatch = state.withLock { state -> Dispatch in
             if state.isFinished { return .dropped }
             if let status = operation.status, state.status == nil { state.status = status }
-            pending.wrappingAdd(bytes, ordering: .relaxed)
+            pendingByteCount.wrappingAdd(bytes, ordering: .relaxed)
             if !state.isScheduled && state.queue.isEmpty && eventLoop.inEventLoop { return .direct }
             state.queue.append(operation)
             if state.isScheduled { return .queued }
             state.isScheduled = true
-            return .scheduled
+            return .needsTask
         }
-        switch route {
+        switch dispatch {
         case .dropped, .queued: break
-        case .scheduled: if let batch { batch.add(self) } else { eventLoop.execute { self.drain() } }
+        case .needsTask: if let batch { batch.add(self) } else { eventLoop.execute { self.drain() } }
         case .direct:
             sink.value.perform(operation, of: self)
             if case .data = operation { sink.value.flushSoon() } else { sink.value.flushNow() }
@@ -161,38 +172,40 @@ package final class HTTPResponseWriter: Sendable {
         sink.value.flushNow()
     }
 
-    /// The sink reports bytes that the socket took (or that were dropped).
+    /// Called by the sink when the socket has accepted this many body bytes, or they were dropped.
     package func accepted(_ bytes: Int) {
-        pending.wrappingSubtract(bytes, ordering: .relaxed)
-        wakeWriters()
+        pendingByteCount.wrappingSubtract(bytes, ordering: .relaxed)
+        notifyWriters()
     }
 
-    /// The sink did not carry out an operation, because its answer has ended.
-    func dropped(_ operation: ResponseOperation) { accepted(operation.bytes) }
+    /// Called by the sink for an operation that it skipped because the response has ended.
+    func dropped(_ operation: ResponseOperation) { accepted(operation.bodyBytes) }
 
-    private func wakeWriters() {
+    /// Runs the `onWritable` and `onSent` callbacks that are due, once the backlog is down to half the watermark.
+    private func notifyWriters() {
         guard pendingBytes <= highWatermark / 2 else { return }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
-            let sent = takeSent(&state)
+            let sent = removeSentCallbacks(&state)
             return state.writableCallbacks.isEmpty ? sent : exchange(&state.writableCallbacks, with: []) + sent
         }
         for callback in callbacks { callback() }
     }
 
-    private func takeSent(_ state: inout State) -> [@Sendable () -> Void] {
+    /// Removes and returns the `onSent` callbacks if the response is finished and fully sent.
+    private func removeSentCallbacks(_ state: inout State) -> [@Sendable () -> Void] {
         guard state.isFinished, pendingBytes == 0 else { return [] }
         defer { state.sentCallbacks = [] }
         return state.sentCallbacks
     }
 
-    /// The sink reports that nothing more can be sent. On the event loop; the second call does nothing.
+    /// Called by the sink, on the event loop, when nothing more can be sent. A second call does nothing.
     func finish() {
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in
             guard !state.isFinished else { return [] }
             state.isFinished = true
-            for operation in state.queue { pending.wrappingSubtract(operation.bytes, ordering: .relaxed) }
+            for operation in state.queue { pendingByteCount.wrappingSubtract(operation.bodyBytes, ordering: .relaxed) }
             state.queue = []
-            let callbacks = state.writableCallbacks + state.closeCallbacks + takeSent(&state)
+            let callbacks = state.writableCallbacks + state.closeCallbacks + removeSentCallbacks(&state)
             state.writableCallbacks = []
             state.closeCallbacks = []
             return callbacks

@@ -13,7 +13,7 @@ package enum HTTPServerStartError: Error, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .bind(let why): "bind: \(why)"
+        case .bind(let reason): "bind: \(reason)"
         }
     }
 }
@@ -27,21 +27,21 @@ package final class HTTPServer: Sendable {
     }
 
     /// How long a closing listener still accepts the connections in its backlog.
-    private static let acceptTime = TimeAmount.seconds(1)
+    private static let backlogGracePeriod = TimeAmount.seconds(1)
 
-    private let shared: ServerShared
+    private let shared: SharedServerState
     private let group: any EventLoopGroup
     private let state = Mutex(State())
-    private let arrivals = Arrivals()
-    private let places: ConnectionPlaces
+    private let pendingAccepts = PendingAccepts()
+    private let connectionLimiter: ConnectionLimiter
 
     package init(
         configuration: HTTPServerConfiguration, service: any HTTPService, group: any EventLoopGroup,
         logger: Logger = Logger(label: "http")
     ) {
-        shared = ServerShared(configuration: configuration, service: service, logger: logger)
+        shared = SharedServerState(configuration: configuration, service: service, logger: logger)
         self.group = group
-        places = ConnectionPlaces(configuration.connectionsMax)
+        connectionLimiter = ConnectionLimiter(configuration.connectionsMax)
     }
 
     /// Connections that are open now.
@@ -65,13 +65,13 @@ package final class HTTPServer: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.maxMessagesPerRead, value: 4)
-            .serverChannelInitializer { [arrivals] channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(arrivals) }
+            .serverChannelInitializer { [pendingAccepts] channel in
+                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(pendingAccepts) }
             }
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    defer { self.arrivals.arrived() }
-                    guard self.admit(channel) else { throw ChannelError.ioOnClosedChannel }
+                    defer { self.pendingAccepts.markHandled() }
+                    guard self.register(channel) else { throw ChannelError.ioOnClosedChannel }
                     SocketKeepAlive.enable(on: channel)
                     try ServerPipeline.configure(channel, shared: self.shared)
                 }
@@ -80,19 +80,20 @@ package final class HTTPServer: Sendable {
 
     /// Serves HTTP/1.1 on a connection that another listener accepted, whose TLS (if any) is set up.
     package func adopt(_ channel: any Channel, certificate: ClientCertificate?) throws {
-        guard admit(channel) else { throw ChannelError.ioOnClosedChannel }
-        let connection = ServerConnection(
-            shared: shared, remoteAddress: channel.remoteAddress.map(describe) ?? "", isSecure: certificate != nil)
+        guard register(channel) else { throw ChannelError.ioOnClosedChannel }
+        let connection = ServerConnectionState(
+            shared: shared, remoteAddress: channel.remoteAddress.map(formatAddress) ?? "", isSecure: certificate != nil)
         connection.clientCertificate = certificate
         try ServerPipeline.addHTTP1(channel.pipeline.syncOperations, connection)
     }
 
-    private func admit(_ channel: any Channel) -> Bool {
+    /// Registers a new connection. Returns false if its host is over the connection limit or the server has stopped.
+    private func register(_ channel: any Channel) -> Bool {
         let id = ObjectIdentifier(channel)
-        let hasPlace = places.admit(channel) { [logger = shared.logger] host in
+        let isWithinLimit = connectionLimiter.admit(channel) { [logger = shared.logger] host in
             logger.warning("connection refused: its host has too many", metadata: ["host": "\(host)"])
         }
-        guard hasPlace else { return false }
+        guard isWithinLimit else { return false }
         let isAdmitted = state.withLock { state -> Bool in
             guard !state.isStopped else { return false }
             state.connections[id] = channel
@@ -122,34 +123,39 @@ package final class HTTPServer: Sendable {
         while connectionCount > 0 && NIODeadline.now() < deadline {
             await pause(.milliseconds(10))
         }
-        let left = state.withLock { state in
+        let remaining = state.withLock { state in
             state.isStopped = true
             return Array(state.connections.values)
         }
         // Starts all closes before awaiting any, because each may wait for its peer.
-        for channel in left { channel.close(promise: nil) }
-        for channel in left { await closeQuietly(channel) }
+        for channel in remaining { channel.close(promise: nil) }
+        for channel in remaining { await closeAndWait(channel) }
     }
 
-    /// Closes the listener as soon as no connection is on its way to a handler, or after `acceptTime`.
+    /// Closes the listener as soon as every accepted connection has a handler, or after `backlogGracePeriod`.
     private func close(_ listener: any Channel) async {
-        let deadline = NIODeadline.now() + Self.acceptTime
+        let deadline = NIODeadline.now() + Self.backlogGracePeriod
         while NIODeadline.now() < deadline {
             let attempt = listener.eventLoop.submit { [self] in
-                try arrivals.close(listener) { state.withLock { $0.connections.values.allSatisfy(\.isActive) } }
+                try pendingAccepts.close(listener) { state.withLock { $0.connections.values.allSatisfy(\.isActive) } }
             }
-            do { if try await attempt.get() { break } } catch { break }
+            do {
+                let isClosed = try await attempt.get()
+                if isClosed { break }
+            } catch {
+                break
+            }
             await pause(.milliseconds(1))
         }
-        await closeQuietly(listener)
+        await closeAndWait(listener)
     }
 
     private func pause(_ time: TimeAmount) async {
-        let done = group.next().scheduleTask(in: time) {}
-        await withCheckedContinuation { continuation in done.futureResult.whenComplete { _ in continuation.resume() } }
+        let timer = group.next().scheduleTask(in: time) {}
+        await withCheckedContinuation { continuation in timer.futureResult.whenComplete { _ in continuation.resume() } }
     }
 
-    private func closeQuietly(_ channel: any Channel) async {
+    private func closeAndWait(_ channel: any Channel) async {
         channel.close(promise: nil)
         await withCheckedContinuation { continuation in channel.closeFuture.whenComplete { _ in continuation.resume() }
         }
@@ -161,13 +167,12 @@ package final class HTTPServer: Sendable {
 enum SocketKeepAlive {
     static func enable(on channel: any Channel) {
         guard let options = channel.syncOptions, channel.remoteAddress?.protocol != .unix else { return }
-        // The raw option names are TCP_KEEPIDLE (4), TCP_KEEPINTVL (5), TCP_KEEPCNT (6) and TCP_USER_TIMEOUT (18).
         let settings: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
             (.init(level: .socket, name: .so_keepalive), 1),
-            (.init(level: .tcp, name: .init(rawValue: 4)), 30),
-            (.init(level: .tcp, name: .init(rawValue: 5)), 10),
-            (.init(level: .tcp, name: .init(rawValue: 6)), 3),
-            (.init(level: .tcp, name: .init(rawValue: 18)), 30_000)
+            (.init(level: .tcp, name: .init(rawValue: 4)), 30),  // TCP_KEEPIDLE, in seconds
+            (.init(level: .tcp, name: .init(rawValue: 5)), 10),  // TCP_KEEPINTVL, in seconds
+            (.init(level: .tcp, name: .init(rawValue: 6)), 3),  // TCP_KEEPCNT
+            (.init(level: .tcp, name: .init(rawValue: 18)), 30_000)  // TCP_USER_TIMEOUT, in milliseconds
         ]
         for (option, value) in settings {
             do { try options.setOption(option, value: value) } catch { return }

@@ -15,8 +15,8 @@ package struct HTTPServerError: Sendable {
     }
 }
 
-/// A whole answer.
-package struct HTTPAnswer: Sendable {
+/// A complete response: status, headers and the whole body.
+package struct HTTPServerResponse: Sendable {
     package var status: Int
     package var headers: [(String, String)]
     package var body: ByteBuffer
@@ -38,6 +38,7 @@ package struct HTTPServerConfiguration: Sendable {
     package var port: Int
     /// The TLS settings; nil serves plain HTTP/1.1.
     package var tls: ServerTLS?
+    /// The limit on one request body, unless the service streams it.
     package var requestBytesMax = 3 << 20
     package var headerBytesMax = 1 << 20
     package var headerFieldsMax = 256
@@ -52,8 +53,8 @@ package struct HTTPServerConfiguration: Sendable {
     /// gets a fair share.
     package var bodyBytesMax = 64 << 20
     /// A separate limit for the bodies that arrive before `HTTPService.admit` has identified their client.
-    package var unknownBodyBytesMax = 4 << 20
-    /// A client that reads nothing of its answer for this long is disconnected.
+    package var unadmittedBodyBytesMax = 4 << 20
+    /// A client that reads nothing of its response for this long is disconnected.
     package var writeTimeout: TimeAmount = .seconds(60)
     /// The limit on the concurrent HTTP/2 streams of one connection.
     package var streamsMax = 1000
@@ -70,9 +71,9 @@ package struct HTTPServerConfiguration: Sendable {
     package var discardBytesMax = 64 << 20
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
-    /// Makes the answer to requests that never reach the service (413, 431, 400, 408).
-    package var errorResponder: @Sendable (HTTPServerError) -> HTTPAnswer = { error in
-        HTTPAnswer(
+    /// Makes the response to requests that never reach the service (413, 431, 400, 408).
+    package var errorResponder: @Sendable (HTTPServerError) -> HTTPServerResponse = { error in
+        HTTPServerResponse(
             status: error.status, headers: [("content-type", "text/plain; charset=utf-8")],
             body: ByteBuffer(string: error.message + "\n"))
     }

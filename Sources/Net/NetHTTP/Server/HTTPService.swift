@@ -10,7 +10,7 @@ package protocol HTTPService: Sendable {
     /// Whether `respond` gets this request's body as a stream, as soon as the head is admitted. Called on the event
     /// loop before `admit`. A streamed body has no size limit, because only a little of it is buffered.
     func streamsBody(of head: HTTPRequest) -> Bool
-    /// Called on the connection's event loop when head and whole body are there. It must not block. The answer may be
+    /// Called on the connection's event loop when the whole request has arrived. It must not block. The response may be
     /// given now or later, from any thread, through `response`.
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter)
 }
@@ -28,10 +28,11 @@ extension HTTPService {
 
 /// A service's decision on the head of a request.
 package enum HTTPAdmission: Sendable {
-    /// The request is admitted. Its body is charged to the budget of `party`, and `context` is attached to the request.
+    /// The request is admitted. Its body counts against the memory share of `party` (a user or a host), and `context`
+    /// is attached to the request.
     case admitted(party: String, context: (any Sendable)? = nil)
-    /// The answer to send; the body is dropped.
-    case refused(HTTPAnswer)
+    /// The response to send; the body is dropped.
+    case refused(HTTPServerResponse)
 }
 
 /// A request context that is notified if the server refuses the request after admission.

@@ -28,16 +28,16 @@ extension HTTPResponseWriter {
     /// Answers with `status` (101, or 200 to CONNECT) and joins the client's connection to `other`, which is closed
     /// when the client is gone already.
     package func join(_ other: RawConnection, status: Int, headers: [(String, String)] = []) {
-        let mark = JoinMark()
+        let flag = JoinFlag()
         upgradeToRaw(status: status, headers: headers) { client in
-            mark.isJoined.store(true, ordering: .relaxed)
+            flag.isJoined.store(true, ordering: .relaxed)
             client.pipe(to: other)
         }
-        onClose { if !mark.isJoined.load(ordering: .relaxed) { other.abort() } }
+        onClose { if !flag.isJoined.load(ordering: .relaxed) { other.abort() } }
     }
 }
 
-/// Whether the client's connection was handed over before its answer ended.
-private final class JoinMark: Sendable {
+/// Records whether the upgrade took place, as opposed to the client disconnecting first.
+private final class JoinFlag: Sendable {
     let isJoined = Atomic<Bool>(false)
 }

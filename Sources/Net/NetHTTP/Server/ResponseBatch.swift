@@ -7,7 +7,8 @@ package final class ResponseBatch: Sendable {
     private let eventLoop: any EventLoop
     private let writers = Mutex<[HTTPResponseWriter]>([])
 
-    /// The batch is handed over when `eventLoop` has run the tasks that were queued before the first write.
+    /// The batch is dispatched to the writers' event loops when `eventLoop` has run the tasks that were queued before
+    /// the first write.
     package init(on eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
     func add(_ writer: HTTPResponseWriter) {
@@ -15,13 +16,13 @@ package final class ResponseBatch: Sendable {
             writers.append(writer)
             return writers.count == 1
         }
-        if isFirst { eventLoop.execute { self.handOver() } }
+        if isFirst { eventLoop.execute { self.dispatch() } }
     }
 
-    private func handOver() {
-        let all = writers.withLock { exchange(&$0, with: []) }
-        for group in Dictionary(grouping: all, by: { ObjectIdentifier($0.eventLoop) }).values {
-            group[0].eventLoop.execute { for writer in group { writer.drain() } }
+    private func dispatch() {
+        let pendingWriters = writers.withLock { exchange(&$0, with: []) }
+        for writersOfLoop in Dictionary(grouping: pendingWriters, by: { ObjectIdentifier($0.eventLoop) }).values {
+            writersOfLoop[0].eventLoop.execute { for writer in writersOfLoop { writer.drain() } }
         }
     }
 }

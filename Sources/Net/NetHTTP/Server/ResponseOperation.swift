@@ -3,26 +3,28 @@
 import NIOCore
 
 enum ResponseOperation: Sendable {
-    case whole(HTTPAnswer)
+    case complete(HTTPServerResponse)
     case head(status: Int, headers: [(String, String)])
     case data(ByteBuffer)
     case end
+    /// Aborts the response.
     case reset
+    /// Sends the head, and passes the connection to the closure as a raw byte stream.
     case upgrade(status: Int, headers: [(String, String)], @Sendable (RawConnection) -> Void)
 
-    /// The status in the head that this sends.
+    /// The status code that the operation sends; nil if it sends no head.
     var status: Int? {
         switch self {
-        case .whole(let answer): answer.status
+        case .complete(let response): response.status
         case .head(let status, _), .upgrade(let status, _, _): status
         case .data, .end, .reset: nil
         }
     }
 
-    /// Bytes that the client has to read.
-    var bytes: Int {
+    /// The number of body bytes that the operation sends.
+    var bodyBytes: Int {
         switch self {
-        case .whole(let answer): answer.body.readableBytes
+        case .complete(let response): response.body.readableBytes
         case .data(let bytes): bytes.readableBytes
         default: 0
         }

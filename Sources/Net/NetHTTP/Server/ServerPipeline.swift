@@ -10,10 +10,10 @@ import NetPKI
 
 enum ServerPipeline {
     /// Sets up the pipeline of a newly accepted channel. Must be called on its event loop.
-    static func configure(_ channel: any Channel, shared: ServerShared) throws {
-        let address = channel.remoteAddress.map(describe) ?? ""
+    static func configure(_ channel: any Channel, shared: SharedServerState) throws {
+        let address = channel.remoteAddress.map(formatAddress) ?? ""
         let pipeline = channel.pipeline.syncOperations
-        let connection = ServerConnection(
+        let connection = ServerConnectionState(
             shared: shared, remoteAddress: address, isSecure: shared.configuration.tls != nil)
         guard let tls = shared.configuration.tls else { return try addHTTP1(pipeline, connection) }
         let (handler, verdict) = tls.makeHandler()
@@ -21,14 +21,14 @@ enum ServerPipeline {
         try pipeline.addHandler(TLSNegotiation(connection: connection, tls: tls, handler: handler, verdict: verdict))
     }
 
-    static func addHTTP1(_ pipeline: ChannelPipeline.SynchronousOperations, _ connection: ServerConnection) throws {
+    static func addHTTP1(_ pipeline: ChannelPipeline.SynchronousOperations, _ connection: ServerConnectionState) throws {
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderFieldSize = connection.shared.configuration.headerBytesMax
         limits.maxHeaderListSize = connection.shared.configuration.headerBytesMax
         limits.maxHeaderFieldCount = connection.shared.configuration.headerFieldsMax
         let decoder = HTTPRequestDecoder(leftOverBytesStrategy: .forwardBytes, limitConfiguration: limits)
         let handler = HTTP1ServerHandler(connection: connection)
-        try pipeline.addHandler(HTTP1Guard(handler: handler))
+        try pipeline.addHandler(HTTP1ReadObserver(handler: handler))
         try pipeline.addHandler(ByteToMessageHandler(decoder))
         try pipeline.addHandler(handler)
     }
@@ -39,13 +39,13 @@ enum ServerPipeline {
 final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
 
-    private let connection: ServerConnection
+    private let connection: ServerConnectionState
     private let tls: ServerTLS
     private let handler: NIOSSLServerHandler
     private let verdict: PeerVerdict
     private var timer: PhaseTimer?
 
-    init(connection: ServerConnection, tls: ServerTLS, handler: NIOSSLServerHandler, verdict: PeerVerdict) {
+    init(connection: ServerConnectionState, tls: ServerTLS, handler: NIOSSLServerHandler, verdict: PeerVerdict) {
         self.connection = connection
         self.tls = tls
         self.handler = handler
@@ -61,14 +61,14 @@ final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     func handlerRemoved(context: ChannelHandlerContext) { timer?.stop() }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .some(.handshakeCompleted(let negotiated)) = event as? TLSUserEvent else {
+        guard case .some(.handshakeCompleted(let negotiatedProtocol)) = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)
         }
         tls.completeVerdict(verdict, handler)
         connection.clientCertificate = verdict.certificate
         connection.clientCertificateFailure = verdict.failure
         do {
-            if negotiated == "h2" {
+            if negotiatedProtocol == "h2" {
                 try context.pipeline.syncOperations.addHandler(
                     HTTP2ServerConnection.handler(connection, on: context.eventLoop))
             } else {

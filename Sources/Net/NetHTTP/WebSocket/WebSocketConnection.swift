@@ -1,11 +1,12 @@
-// A WebSocket over a taken-over connection, either role. Safe from any thread; callbacks run on its event loop. Pings
-// are answered here. Incoming messages wait until `onMessage` is set. It must never call `onClose` twice.
+// The client or server end of a WebSocket, on an upgraded HTTP connection. Safe from any thread; callbacks run on its
+// event loop. Pings are answered here. Incoming messages wait until `onMessage` is set. It must never call `onClose`
+// twice.
 import NIOCore
 import NIOHTTP1
 import NetPKI
 import Synchronization
 
-/// The header arithmetic of the handshake (RFC 6455 §4).
+/// The header values of the opening handshake (RFC 6455 §4).
 package enum WebSocketHandshake {
     /// `Sec-WebSocket-Accept` for a `Sec-WebSocket-Key`.
     package static func accept(_ key: String) -> String { sha1Base64(key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11") }
@@ -22,14 +23,14 @@ package enum WebSocketHandshake {
 package final class WebSocketConnection: Sendable {
     private struct State {
         var decoder: WebSocketDecoder
-        var message: (@Sendable (ByteBuffer, _ isText: Bool) -> Void)?
+        var messageHandler: (@Sendable (ByteBuffer, _ isText: Bool) -> Void)?
         var closeCallbacks: [@Sendable (UInt16) -> Void] = []
-        var closeCode: UInt16 = 1006
+        var closeCode = WebSocketCloseCode.connectionLost
         var isClosing = false
         var isClosed = false
     }
 
-    /// The largest message that is taken; a larger one ends the connection with 1009.
+    /// The size limit of a received message. A larger one closes the connection with code 1009 (too big).
     package static let messageBytesMax = 4 << 20
     /// How long the peer has to answer our close frame.
     static let closeGrace = TimeAmount.seconds(5)
@@ -46,7 +47,7 @@ package final class WebSocketConnection: Sendable {
         self.selectedProtocol = selectedProtocol
         eventLoop = raw.eventLoop
         state = Mutex(State(decoder: WebSocketDecoder(role: role, messageBytesMax: Self.messageBytesMax)))
-        raw.onClose { self.ended() }
+        raw.onClose { self.connectionClosed() }
         raw.onInputClosed { raw.close() }
     }
 
@@ -54,48 +55,49 @@ package final class WebSocketConnection: Sendable {
     package func send(text: String) { send(.text, ByteBuffer(string: text)) }
     package func ping() { send(.ping, ByteBuffer()) }
 
-    /// Begins the closing handshake; the connection is cut when the peer does not answer.
+    /// Begins the closing handshake, by default with 1000 (normal). Disconnects after `closeGrace` if there is no
+    /// reply.
     package func close(code: UInt16 = 1000) {
-        let first = state.withLock { state -> Bool in
+        let isFirstCall = state.withLock { state -> Bool in
             defer { state.isClosing = true }
             if !state.isClosing { state.closeCode = code }
             return !state.isClosing
         }
-        guard first else { return }
+        guard isFirstCall else { return }
         send(.close, ByteBuffer(integer: code))
         let raw = raw
         eventLoop.scheduleTask(in: Self.closeGrace) { raw.close() }
     }
 
     /// Receives whole messages. Reading starts with this call.
-    package func onMessage(_ f: @escaping @Sendable (ByteBuffer, _ isText: Bool) -> Void) {
-        state.withLock { $0.message = f }
+    package func onMessage(_ callback: @escaping @Sendable (ByteBuffer, _ isText: Bool) -> Void) {
+        state.withLock { $0.messageHandler = callback }
         raw.onReceive { [weak self] bytes in self?.received(bytes) }
     }
 
-    /// Calls `f` exactly once with the close code: the peer's, or 1006 when the connection was lost.
-    package func onClose(_ f: @escaping @Sendable (UInt16) -> Void) {
-        let now = state.withLock { state -> UInt16? in
-            if !state.isClosed { state.closeCallbacks.append(f) }
+    /// Calls `callback` exactly once with the close code: the peer's, or 1006 when the connection was lost.
+    package func onClose(_ callback: @escaping @Sendable (UInt16) -> Void) {
+        let finalCode = state.withLock { state -> UInt16? in
+            if !state.isClosed { state.closeCallbacks.append(callback) }
             return state.isClosed ? state.closeCode : nil
         }
-        if let now { eventLoop.execute { f(now) } }
+        if let finalCode { eventLoop.execute { callback(finalCode) } }
     }
 
     package var pendingBytes: Int { raw.pendingBytes }
     package var isWritable: Bool { raw.isWritable }
-    package func onWritable(_ f: @escaping @Sendable () -> Void) { raw.onWritable(f) }
+    package func onWritable(_ callback: @escaping @Sendable () -> Void) { raw.onWritable(callback) }
     package func pauseReading() { raw.pauseReading() }
     package func resumeReading() { raw.resumeReading() }
 
     private func send(_ opcode: WebSocketOpcode, _ payload: ByteBuffer) {
-        raw.send(webSocketFrame(opcode, payload, mask: role == .client ? .random(in: .min ... .max) : nil))
+        raw.send(encodeWebSocketFrame(opcode, payload, mask: role == .client ? .random(in: .min ... .max) : nil))
     }
 
     private func received(_ bytes: ByteBuffer) {
-        do throws(WebSocketFault) {
-            let (events, message) = try decode(bytes)
-            for event in events { handle(event, message) }
+        do throws(WebSocketError) {
+            let (events, handler) = try decode(bytes)
+            for event in events { handle(event, handler) }
         } catch {
             send(.close, ByteBuffer(integer: error.rawValue))
             state.withLock { $0.closeCode = error.rawValue }
@@ -103,11 +105,11 @@ package final class WebSocketConnection: Sendable {
         }
     }
 
-    private typealias Receiver = @Sendable (ByteBuffer, _ isText: Bool) -> Void
+    private typealias MessageHandler = @Sendable (ByteBuffer, _ isText: Bool) -> Void
 
-    private func decode(_ bytes: ByteBuffer) throws(WebSocketFault) -> ([WebSocketEvent], Receiver?) {
-        let outcome = state.withLock { state -> Result<([WebSocketEvent], Receiver?), WebSocketFault> in
-            do throws(WebSocketFault) { return .success((try state.decoder.feed(bytes), state.message)) } catch {
+    private func decode(_ bytes: ByteBuffer) throws(WebSocketError) -> ([WebSocketEvent], MessageHandler?) {
+        let outcome = state.withLock { state -> Result<([WebSocketEvent], MessageHandler?), WebSocketError> in
+            do throws(WebSocketError) { return .success((try state.decoder.feed(bytes), state.messageHandler)) } catch {
                 return .failure(error)
             }
         }
@@ -116,27 +118,27 @@ package final class WebSocketConnection: Sendable {
 
     private static let pongBacklogBytesMax = 4 << 20
 
-    private func handle(_ event: WebSocketEvent, _ message: Receiver?) {
+    private func handle(_ event: WebSocketEvent, _ handler: MessageHandler?) {
         switch event {
-        case .message(let bytes, let isText): message?(bytes, isText)
+        case .message(let bytes, let isText): handler?(bytes, isText)
         // Pongs for a peer that does not read would pile up. RFC 6455 §5.5.3 allows leaving out earlier ones.
         case .ping(let bytes): if raw.pendingBytes < Self.pongBacklogBytesMax { send(.pong, bytes) }
         case .pong: break
         case .close(let code):
-            let answers = state.withLock { state -> Bool in
+            let needsReply = state.withLock { state -> Bool in
                 if !state.isClosing { state.closeCode = code }
                 defer { state.isClosing = true }
                 return !state.isClosing
             }
-            if answers { send(.close, ByteBuffer(integer: code == 1005 ? 1000 : code)) }
+            if needsReply { send(.close, ByteBuffer(integer: code == WebSocketCloseCode.noStatus ? WebSocketCloseCode.normal : code)) }
             raw.close()
         }
     }
 
-    private func ended() {
+    private func connectionClosed() {
         let (callbacks, code) = state.withLock { state in
             state.isClosed = true
-            state.message = nil
+            state.messageHandler = nil
             defer { state.closeCallbacks = [] }
             return (state.closeCallbacks, state.closeCode)
         }

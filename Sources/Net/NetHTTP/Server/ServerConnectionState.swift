@@ -14,37 +14,39 @@ final class StopFlag: Sendable {
 }
 
 /// The shared data of all connections of one server.
-struct ServerShared: Sendable {
+struct SharedServerState: Sendable {
     let configuration: HTTPServerConfiguration
     let service: any HTTPService
     let logger: Logger
     let date = HTTPDate()
     let stopping = StopFlag()
-    let bodies: FairBudget
-    let unknownBodies: FairBudget
+    /// The memory budget for the bodies of admitted requests.
+    let bodyBudget: FairBudget
+    /// The smaller budget for bodies that arrive before the service has admitted their request.
+    let unadmittedBodyBudget: FairBudget
 
     init(configuration: HTTPServerConfiguration, service: any HTTPService, logger: Logger) {
         self.configuration = configuration
         self.service = service
         self.logger = logger
-        bodies = FairBudget(limit: configuration.bodyBytesMax)
-        unknownBodies = FairBudget(limit: configuration.unknownBodyBytesMax)
+        bodyBudget = FairBudget(limit: configuration.bodyBytesMax)
+        unadmittedBodyBudget = FairBudget(limit: configuration.unadmittedBodyBytesMax)
     }
 }
 
-/// The facts of one connection. Confined to its event loop.
-final class ServerConnection {
-    let shared: ServerShared
+/// The state of one connection that is independent of the HTTP version. Confined to its event loop.
+final class ServerConnectionState {
+    let shared: SharedServerState
     let remoteAddress: String
     let isSecure: Bool
     var clientCertificate: ClientCertificate?
     var clientCertificateFailure: String?
-    /// The client was asked to continue with another connection.
-    var isEnding = false
+    /// Whether the connection will close soon, so that the client must send further requests on another one.
+    var isDraining = false
     /// Called when the client's certificate expires while the connection is open. The client must reconnect.
-    var onExpiry: () -> Void = {}
+    var onCertificateExpiry: () -> Void = {}
 
-    init(shared: ServerShared, remoteAddress: String, isSecure: Bool) {
+    init(shared: SharedServerState, remoteAddress: String, isSecure: Bool) {
         self.shared = shared
         self.remoteAddress = remoteAddress
         self.isSecure = isSecure
@@ -55,8 +57,8 @@ final class ServerConnection {
         guard let clientCertificate, clientCertificate.trustedUntil < shared.configuration.clock() else { return }
         self.clientCertificate = nil
         clientCertificateFailure = TrustBundle.expired.description
-        isEnding = true
-        onExpiry()
+        isDraining = true
+        onCertificateExpiry()
     }
 
     /// Builds a request from its head; nil if the target cannot be decoded.
@@ -82,7 +84,9 @@ final class ServerConnection {
 /// scheduling and cancelling a timer for each request would cost more than a small request. Confined to its event loop.
 final class PhaseTimer {
     private var deadline: NIODeadline?
-    private var isScheduled = false
+    /// The time at which `task` fires; nil if none is scheduled.
+    private var scheduledTime: NIODeadline?
+    private var task: Scheduled<Void>?
     private var isStopped = false
     private let eventLoop: any EventLoop
     private let onExpired: () -> Void
@@ -95,13 +99,17 @@ final class PhaseTimer {
     func start(_ limit: TimeAmount) {
         let deadline = NIODeadline.now() + limit
         self.deadline = deadline
-        if !isScheduled { schedule(deadline) } else if let armed, deadline < armed { schedule(deadline) }
+        // A task that fires before the new deadline is kept, and reschedules itself.
+        if let scheduledTime, scheduledTime <= deadline { return }
+        schedule(deadline)
     }
 
     var isRunning: Bool { deadline != nil }
 
+    /// Clears the deadline until the next `start`.
     func pause() { deadline = nil }
 
+    /// Stops the timer for good; a later `start` never fires.
     func stop() {
         isStopped = true
         deadline = nil
@@ -109,20 +117,15 @@ final class PhaseTimer {
         task = nil
     }
 
-    private var armed: NIODeadline?
-    private var task: Scheduled<Void>?
-
-    private func schedule(_ at: NIODeadline) {
+    private func schedule(_ time: NIODeadline) {
         guard !isStopped else { return }
         task?.cancel()
-        isScheduled = true
-        armed = at
-        task = eventLoop.assumeIsolated().scheduleTask(deadline: at) { [weak self] in self?.fired() }
+        scheduledTime = time
+        task = eventLoop.assumeIsolated().scheduleTask(deadline: time) { [weak self] in self?.timerFired() }
     }
 
-    private func fired() {
-        isScheduled = false
-        armed = nil
+    private func timerFired() {
+        scheduledTime = nil
         task = nil
         guard let deadline, !isStopped else { return }
         if deadline <= .now() {

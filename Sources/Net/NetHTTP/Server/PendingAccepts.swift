@@ -7,29 +7,29 @@ import NIOPosix
 import Synchronization
 
 /// Counts accepted connections. It must be the first handler in the listener's pipeline.
-final class Arrivals: ChannelInboundHandler, Sendable {
+final class PendingAccepts: ChannelInboundHandler, Sendable {
     typealias InboundIn = NIOAny
-    /// The number of accepted connections that the server does not know yet.
-    private let waiting = Atomic(0)
+    /// The number of accepted connections that the server has not registered yet.
+    private let pendingCount = Atomic(0)
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        waiting.add(1, ordering: .acquiringAndReleasing)
+        pendingCount.add(1, ordering: .acquiringAndReleasing)
         context.fireChannelRead(data)
     }
 
     /// Records that the server has registered or refused one accepted connection.
-    func arrived() { waiting.subtract(1, ordering: .acquiringAndReleasing) }
+    func markHandled() { pendingCount.subtract(1, ordering: .acquiringAndReleasing) }
 
     /// Closes the listener and returns true, unless a connection is still in the accept queue or being set up.
-    /// `areActive` says whether all registered connections are active. Runs on the listener's event loop, so that no
+    /// `areAllActive` says whether all registered connections are active. Runs on the listener's event loop, so that no
     /// connection is accepted between the check and the close.
-    func close(_ listener: any Channel, if areActive: () -> Bool) throws -> Bool {
-        let hasMore = try listener.pipeline.syncOperations.withUnsafeTransportIfAvailable {
+    func close(_ listener: any Channel, if areAllActive: () -> Bool) throws -> Bool {
+        let hasBacklog = try listener.pipeline.syncOperations.withUnsafeTransportIfAvailable {
             (socket: NIOBSDSocket.Handle) in
-            var poller = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
-            return poll(&poller, 1, 0) > 0
+            var descriptor = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+            return poll(&descriptor, 1, 0) > 0
         }
-        guard hasMore != true, waiting.load(ordering: .acquiring) == 0, areActive() else { return false }
+        guard hasBacklog != true, pendingCount.load(ordering: .acquiring) == 0, areAllActive() else { return false }
         listener.close(promise: nil)
         return true
     }

@@ -2,10 +2,10 @@
 import Protobuf
 
 /// The features of one runtime handler, which a RuntimeClass selects by name. The default handler's name is empty.
-package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
+package struct HandlerCapabilities: Sendable, Equatable, ProtobufMessage {
     package var name = ""
     /// Whether the runtime can make the mounts below a read-only mount read-only too.
-    package var mountsReadOnlyRecursively = false
+    package var supportsRecursiveReadOnlyMounts = false
     /// Whether the runtime supports user namespaces for pods.
     package var hasUserNamespaces = false
     package init() {}
@@ -16,7 +16,7 @@ package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
         case 2:
             var features = ProtobufReader(try reader.slice())
             while try features.next() {
-                if features.field == 1 { mountsReadOnlyRecursively = try features.bool() }
+                if features.field == 1 { supportsRecursiveReadOnlyMounts = try features.bool() }
                 if features.field == 2 { hasUserNamespaces = try features.bool() }
             }
         default: break
@@ -25,15 +25,15 @@ package struct HandlerAbilities: Sendable, Equatable, ProtobufMessage {
 }
 
 /// The handlers and features from a `StatusResponse`.
-package struct RuntimeAbilities: Sendable, Equatable, ProtobufMessage {
-    package var handlers: [HandlerAbilities] = []
+package struct RuntimeCapabilities: Sendable, Equatable, ProtobufMessage {
+    package var handlers: [HandlerCapabilities] = []
     /// Whether the runtime supports `supplementalGroupsPolicy: Strict`, which ignores the groups from the image.
     package var hasStrictGroups = false
     package init() {}
 
     package mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
-        case 3: handlers.append(try HandlerAbilities(proto: reader.slice()))
+        case 3: handlers.append(try HandlerCapabilities(proto: reader.slice()))
         case 4:
             var features = ProtobufReader(try reader.slice())
             while try features.next() { if features.field == 1 { hasStrictGroups = try features.bool() } }
@@ -41,7 +41,8 @@ package struct RuntimeAbilities: Sendable, Equatable, ProtobufMessage {
         }
     }
 
-    package func of(_ handler: String) -> HandlerAbilities {
-        handlers.first { $0.name == handler } ?? HandlerAbilities()
+    /// The features of the named handler; none if the runtime does not list it.
+    package func of(_ handler: String) -> HandlerCapabilities {
+        handlers.first { $0.name == handler } ?? HandlerCapabilities()
     }
 }

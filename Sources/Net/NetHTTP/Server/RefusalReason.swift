@@ -2,18 +2,18 @@
 // message, in both HTTP versions.
 import NIOHTTP1
 
-/// A request that never reaches the service.
-enum RequestFault: Sendable, Hashable {
+/// The reason why the server refuses a request without passing it to the service.
+enum RefusalReason: Sendable, Hashable {
     case bodyTooLarge(limitBytes: Int)
     case bodyTimedOut
-    /// The server already holds as many bytes of bodies as it may.
-    case noRoom
+    /// The memory budget for request bodies is used up.
+    case bodyBudgetExceeded
     case headerTooLarge
     case badTarget
     case badVersion
     case malformed(String)
 
-    /// The answer to an error of the HTTP/1.1 decoder; nil if the connection ends without an answer.
+    /// Converts an error of the HTTP/1.1 decoder; nil if the connection should close without a response.
     init?(_ error: HTTPParserError) {
         switch error {
         case .headerOverflow: self = .headerTooLarge
@@ -27,7 +27,7 @@ enum RequestFault: Sendable, Hashable {
         switch self {
         case .bodyTooLarge: 413
         case .bodyTimedOut: 408
-        case .noRoom: 429
+        case .bodyBudgetExceeded: 429
         case .headerTooLarge: 431
         case .badTarget, .badVersion, .malformed: 400
         }
@@ -38,20 +38,20 @@ enum RequestFault: Sendable, Hashable {
         switch self {
         case .bodyTooLarge(let limitBytes): "Request entity too large: limit is \(limitBytes)"
         case .bodyTimedOut: "the request was not complete in time"
-        case .noRoom: "Too many requests, please try again later."
+        case .bodyBudgetExceeded: "Too many requests, please try again later."
         case .headerTooLarge: "the request header is too large"
         case .badTarget: "malformed request target or headers"
         case .badVersion: "unsupported HTTP version"
-        case .malformed(let why): "malformed HTTP request: \(why)"
+        case .malformed(let reason): "malformed HTTP request: \(reason)"
         }
     }
 }
 
 extension HTTPServerConfiguration {
-    /// The whole answer to a faulty request.
-    func answer(to fault: RequestFault) -> HTTPAnswer {
-        errorResponder(HTTPServerError(status: fault.status, message: fault.message))
+    /// The error response for a refused request.
+    func errorResponse(for reason: RefusalReason) -> HTTPServerResponse {
+        errorResponder(HTTPServerError(status: reason.status, message: reason.message))
     }
 
-    var bodyTooLarge: RequestFault { .bodyTooLarge(limitBytes: requestBytesMax) }
+    var bodyTooLarge: RefusalReason { .bodyTooLarge(limitBytes: requestBytesMax) }
 }

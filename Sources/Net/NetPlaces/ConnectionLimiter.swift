@@ -1,9 +1,9 @@
-// Limits the open connections of one listener; each connection holds one slot ("place"). Remote hosts share a pool of
+// Limits the open connections of one listener; each connection holds one slot. Remote hosts share a pool of
 // slots that no single host can exhaust. Local processes have a separate pool. Thread-safe.
 import NIOCore
 import Synchronization
 
-package final class ConnectionPlaces: Sendable {
+package final class ConnectionLimiter: Sendable {
     /// The origin of a connection.
     package enum Client: Hashable, Sendable {
         /// A process of this machine.
@@ -12,27 +12,28 @@ package final class ConnectionPlaces: Sendable {
 
         /// A client is local if it uses a Unix socket, a loopback address, or the address that it connected to.
         package init(remote: SocketAddress?, local: SocketAddress?) {
-            guard let host = Self.plain(remote) else {
+            guard let host = Self.normalizedIP(remote) else {
                 self = .local
                 return
             }
-            self = host.hasPrefix("127.") || host == "::1" || host == Self.plain(local) ? .local : .host(host)
+            let isLoopback = host.hasPrefix("127.") || host == "::1"
+            self = (isLoopback || host == Self.normalizedIP(local)) ? .local : .host(host)
         }
 
         /// The IP address, without the prefix of an IPv4-mapped one; nil for a Unix socket.
-        private static func plain(_ address: SocketAddress?) -> String? {
+        private static func normalizedIP(_ address: SocketAddress?) -> String? {
             guard let host = address?.ipAddress else { return nil }
-            return host.hasPrefix("::ffff:") && host.contains(".") ? String(host.dropFirst(7)) : host
+            return host.hasPrefix("::ffff:") && host.contains(".") ? String(host.dropFirst("::ffff:".count)) : host
         }
     }
 
     private struct State {
-        var hosts: FairPlaces
-        var local = 0
+        var hosts: FairSlots
+        var localCount = 0
         var nextReport = NIODeadline.uptimeNanoseconds(0)
     }
 
-    /// The pause between reports of refused connections.
+    /// The minimum time between reports of refused connections.
     private static let reportInterval = TimeAmount.seconds(10)
     private let localMax: Int
     private let state: Mutex<State>
@@ -41,12 +42,12 @@ package final class ConnectionPlaces: Sendable {
     /// for this machine.
     package init(hosts: Int, local: Int) {
         localMax = local
-        state = Mutex(State(hosts: FairPlaces(hosts)))
+        state = Mutex(State(hosts: FairSlots(hosts)))
     }
 
-    /// Allows `most` connections from each remote host and from this machine, and twice as many from all remote hosts
+    /// Allows `limit` connections from each remote host and from this machine, and twice as many from all remote hosts
     /// together.
-    package convenience init(_ most: Int) { self.init(hosts: 2 * most, local: most) }
+    package convenience init(_ limit: Int) { self.init(hosts: 2 * limit, local: limit) }
 
     /// Takes a slot until the connection is closed. Returns false if its client has none left; `report` then gets the
     /// client's address, at most once per `reportInterval`.
@@ -56,27 +57,28 @@ package final class ConnectionPlaces: Sendable {
             if isReportDue(.now()) { report(channel.remoteAddress?.ipAddress ?? "a local socket") }
             return false
         }
-        channel.closeFuture.whenComplete { _ in self.leave(client) }
+        channel.closeFuture.whenComplete { _ in self.release(client) }
         return true
     }
 
+    /// Takes a slot, which the caller must `release`. Returns false if the client has none left.
     package func reserve(_ client: Client) -> Bool {
         state.withLock { state in
             switch client {
             case .host(let host): return state.hosts.reserve(host)
             case .local:
-                guard state.local < localMax else { return false }
-                state.local += 1
+                guard state.localCount < localMax else { return false }
+                state.localCount += 1
                 return true
             }
         }
     }
 
-    package func leave(_ client: Client) {
+    package func release(_ client: Client) {
         state.withLock { state in
             switch client {
-            case .host(let host): state.hosts.leave(host)
-            case .local: state.local -= 1
+            case .host(let host): state.hosts.release(host)
+            case .local: state.localCount -= 1
             }
         }
     }

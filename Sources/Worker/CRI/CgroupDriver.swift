@@ -3,7 +3,7 @@
 import API
 import Protobuf
 
-package enum GroupDriver: String, Sendable, CaseIterable {
+package enum CgroupDriver: String, Sendable, CaseIterable {
     case cgroupfs
     case systemd
 
@@ -13,8 +13,8 @@ package enum GroupDriver: String, Sendable, CaseIterable {
         let settings: JSON
         do throws(JSONError) { settings = try JSON.parse(configuration) } catch { return nil }
         guard let containerd = settings["containerd"], let runtimes = containerd["runtimes"]?.object else { return nil }
-        let main = containerd["defaultRuntimeName"]?.string ?? ""
-        let names = [main] + runtimes.keys.filter { $0 != main }.sorted()
+        let defaultName = containerd["defaultRuntimeName"]?.string ?? ""
+        let names = [defaultName] + runtimes.keys.filter { $0 != defaultName }.sorted()
         // runc's shim uses cgroupfs unless `SystemdCgroup` is set. Other shims have settings of their own.
         let shims = names.compactMap { containerd["runtimes"]?[$0] }.filter {
             $0["runtimeType"]?.string?.hasPrefix("io.containerd.runc.") == true
@@ -25,8 +25,8 @@ package enum GroupDriver: String, Sendable, CaseIterable {
 }
 
 /// The message `LinuxRuntimeConfiguration`. The default is systemd, whose value 0 protobuf omits on the wire.
-struct GroupDriverAnswer: ProtobufMessage {
-    var driver: GroupDriver? = .systemd
+struct LinuxRuntimeConfiguration: ProtobufMessage {
+    var driver: CgroupDriver? = .systemd
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         guard reader.field == 1 else { return }
         switch try reader.int64() {
@@ -39,21 +39,21 @@ struct GroupDriverAnswer: ProtobufMessage {
 
 /// The `info` map that `StatusResponse` contains for a verbose request.
 struct RuntimeDetails: ProtobufMessage {
-    var texts: [String: String] = [:]
+    var info: [String: String] = [:]
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
-        if reader.field == 2 { try texts.readEntry(&reader) }
+        if reader.field == 2 { try info.readEntry(&reader) }
     }
 }
 
 extension RuntimeClient {
-    package func groupDriver() async throws(RuntimeError) -> GroupDriver? {
+    package func groupDriver() async throws(RuntimeError) -> CgroupDriver? {
         do throws(RuntimeError) {
-            let answer: SingleMessage<GroupDriverAnswer> = try decode(try await unary("RuntimeConfig"))
-            if let driver = answer.value?.driver { return driver }
+            let response: SingleMessage<LinuxRuntimeConfiguration> = try decode(try await unary("RuntimeConfig"))
+            if let driver = response.value?.driver { return driver }
         } catch  where error.isUnimplemented {
             // containerd before version 2 lacks this call, so fall back to reading its configuration.
         }
         let details: RuntimeDetails = try decode(try await unary("Status") { $0.bool(1, true) })
-        return details.texts["config"].flatMap { GroupDriver(containerd: $0) }
+        return details.info["config"].flatMap { CgroupDriver(containerd: $0) }
     }
 }
